@@ -1,7 +1,6 @@
 //! Builds the server and the client of a description, and hands them over to workers.
 
 use crate::description::SystemFile;
-use crate::operation::STORE_CALLS;
 use crate::program::ServerProgram;
 use labrpc::NodeId;
 use labrpc::sim::Digest;
@@ -11,6 +10,7 @@ use sim::internal::UserProgram;
 use sim::oracle::CheckInfo;
 use sim::scenario::Suite;
 use sim::timeline::text::printable;
+use sim_streams::internal::STORE_CALLS;
 use sim_wasm::internal::ProgramProbes;
 use sim_wasm::{GUEST_PACKAGE, GoBuild, GuestModule};
 use std::collections::BTreeSet;

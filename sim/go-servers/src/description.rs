@@ -1,10 +1,10 @@
 //! The file in which a user describes a system. `docs/reference/go-servers.md` explains its keys.
 
-use crate::operation::{APPEND, DELETE, GET, PUT, STORE_CALLS, SWAP};
 use labrpc::NodeId;
 use labrpc::sim::SimDuration;
 use serde::{Deserialize, Serialize};
-use sim_streams::internal::address_of;
+use sim_streams::internal::{APPEND, DELETE, GET, PUT, STORE_CALLS, SWAP};
+use sim_streams::internal::{ServerFault, ServerWorkload, address_of, all_faults, host_name};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
@@ -26,23 +26,6 @@ pub(crate) struct SystemFile {
     #[serde(default)]
     node: BTreeMap<String, NodeTable>,
     pub(crate) client: ClientTable,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub(crate) enum ServerFault {
-    Partitions,
-    Lossy,
-    Pauses,
-    Kills,
-    PowerFailures,
-    SlowDisks,
-    Clocks,
-}
-
-fn all_faults() -> Vec<ServerFault> {
-    use ServerFault::*;
-    vec![Partitions, Lossy, Pauses, Kills, PowerFailures, SlowDisks, Clocks]
 }
 
 #[derive(Deserialize, Default)]
@@ -112,10 +95,6 @@ pub(crate) struct NodeStart {
     pub(crate) arguments: Vec<String>,
     pub(crate) environment: Vec<String>,
     pub(crate) files: Vec<(String, String)>,
-}
-
-pub(crate) fn host_name(server: NodeId) -> String {
-    format!("s{}", server.0)
 }
 
 impl SystemFile {
@@ -204,6 +183,24 @@ impl SystemFile {
     /// By default, one server has two.
     pub(crate) fn clients(&self) -> u32 {
         self.client.count.unwrap_or(self.nodes + 1)
+    }
+
+    pub(crate) fn workload(&self) -> ServerWorkload {
+        let ClientTable { keys, rate, start, duration, .. } = self.client;
+        ServerWorkload {
+            name: self.name.clone(),
+            nodes: self.nodes,
+            servers_talk: true,
+            faults: self.faults.clone(),
+            strict_disk: self.server.strict_disk,
+            operations: self.client.operations.clone(),
+            finally: self.client.finally.clone(),
+            clients: self.clients(),
+            keys,
+            rate,
+            start,
+            duration,
+        }
     }
 
     pub(crate) fn start_of(&self, node: NodeId) -> NodeStart {

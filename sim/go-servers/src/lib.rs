@@ -1,9 +1,8 @@
 //! Runs an ordinary Go server, unchanged, with a client that uses the server's own library.
 //!
-//! * Before a run: `description` reads the user's file, `build` makes both modules, and `plans`
-//!   draws the load and the faults.
-//! * In a run: `system` starts the servers, `clients` drives the client's guest, and `requests`
-//!   words their traffic.
+//! * Before a run: `description` reads the user's file, and `build` makes both modules.
+//! * In a run: `system` starts the servers, and `clients` drives the client's guest.
+//! * The package `sim-streams` draws the load and the faults, and keeps the history.
 //!
 //! `docs/how-to/test-a-go-server.md` is the guide.
 
@@ -13,10 +12,7 @@ mod build;
 mod checks;
 mod clients;
 mod description;
-mod operation;
-mod plans;
 mod program;
-mod requests;
 mod system;
 
 /// For the packages of shardlab. These items may change in any release.

@@ -1,9 +1,9 @@
 //! A described system whose modules are ready to run.
 
-use crate::description::{SystemFile, host_name};
+use crate::description::SystemFile;
 use labrpc::{NodeId, Time};
 use sim::oracle::CheckInfo;
-use sim_streams::internal::StreamHost;
+use sim_streams::internal::{StreamHost, host_name};
 use sim_wasm::internal::{GuestMachine, ProgramProbes};
 use sim_wasm::{GuestChannel, GuestModule, GuestSetup};
 use std::time::Duration;

@@ -1,29 +1,24 @@
 //! A described system as a black box, and the servers of one run.
 
-use crate::checks::{self, REAL_WORK};
-use crate::clients::{ClientGuest, ServerClient};
+use crate::checks::{self, AVAILABILITY, REAL_WORK};
+use crate::clients::ClientGuest;
 use crate::description::NodeStart;
-use crate::operation::MethodCall;
 use crate::program::{ServerProgram, guest_setup};
-use crate::{plans, requests};
 use futures::future::BoxFuture;
-use labrpc::sim::{Observed, View};
-use labrpc::{Direction, Env, Kind, NodeId, Time, lock};
-use serde::Deserialize;
+use labrpc::{Direction, Env, Kind, NodeId, Time};
 use sim::internal::{LockPlace, UserProgram};
 use sim::oracle::CheckInfo;
-use sim::plan::{KvOp, Plan};
+use sim::plan::Plan;
 use sim::scenario::Suite;
+use sim::system::ServiceObserver;
 use sim::system::black_box::{
     BlackBox, BlackBoxClient, BlackBoxRun, BlackBoxUnderTest, LeaderProbe, Referee,
 };
-use sim::system::{CheckFailures, RunChecker, ServiceObserver};
-use sim_streams::internal::{StreamHost, StreamNetwork};
+use sim_streams::internal::{LoadChecks, ServerClient, ServerLoad, StreamHost, plans, requests};
 use sim_wasm::GuestSetup;
 use sim_wasm::internal::GuestMachine;
-use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// A run has delays at about this many locks. With more, a large server would stand still.
@@ -31,7 +26,10 @@ const DELAYED_LOCKS: u64 = 6;
 const RESTART_AFTER: Duration = Duration::from_secs(1);
 
 pub(crate) fn suite(program: &'static ServerProgram) -> Suite {
-    let scenarios = plans::scenarios(&program.file);
+    let scenarios = plans::scenarios(
+        &program.file.workload(),
+        "Mix the faults, and delay goroutines at locks.",
+    );
     Suite::of(Arc::new(BlackBoxUnderTest(ServerSystem(program))), scenarios.iter())
 }
 
@@ -44,48 +42,32 @@ impl BlackBox for ServerSystem {
 
     fn check_plan(&self, plan: &Plan) -> Result<(), String> {
         let file = &self.0.file;
-        if (plan.groups, plan.servers) != (1, file.nodes) {
-            return Err(format!("`{}` has one group of {} servers", file.name, file.nodes));
-        }
         if plan.disk.tear > 0 && !file.server.strict_disk {
             return Err(
                 "without `server.strict_disk`, no page is torn; set `disk.tear` to 0".into()
             );
         }
-        for op in plan.service_ops() {
-            let KvOp::Custom(op) = op else { continue };
-            let MethodCall { call, key, value } = MethodCall::deserialize(op)
-                .map_err(|why| format!("the operation `{op}`: {why}"))?;
-            if !file.client.operations.contains_key(&call) {
-                return Err(format!("`{op}` calls none of `client.operations`"));
-            } else if (key + &value).contains(char::is_control) {
-                return Err(format!("`{op}` has a control character"));
-            }
-        }
-        Ok(())
+        plans::check(&file.workload(), plan, "`client.operations`")
     }
 
     /// A scenario is a plain function, which cannot know the description.
     fn adapt_plan(&self, plan: &mut Plan) {
-        *plan = plans::draw(&self.0.file, &plan.scenario, plan.seed);
+        *plan = plans::draw(&self.0.file.workload(), &plan.scenario, plan.seed);
     }
 
     fn begin(&self, plan: Arc<Plan>, referee: Arc<dyn Referee>) -> Arc<dyn BlackBoxRun> {
-        let network = StreamNetwork::default();
-        if self.0.file.server.shared_localhost {
-            network.share_localhost();
-        }
-        let loners =
-            Arc::new(Mutex::new(self.0.servers().filter(|_| self.0.file.nodes > 1).collect()));
-        let watcher = NetworkWatcher {
-            program: self.0,
-            network: network.clone(),
-            loners: Arc::clone(&loners),
+        let checks = LoadChecks {
+            availability: AVAILABILITY,
+            real_work: REAL_WORK,
+            start: "`client.start`",
         };
-        referee.add_checker(Box::new(watcher));
+        let load = ServerLoad::begin(self.0.file.workload(), checks, plan, referee.clone());
+        if self.0.file.server.shared_localhost {
+            load.network.share_localhost();
+        }
         let clients = Arc::new(ClientGuest::new(self.0, referee.clone()));
         let wall_times = self.0.servers().map(|_| Arc::default()).collect();
-        Arc::new(ServerRun { program: self.0, plan, referee, network, clients, wall_times, loners })
+        Arc::new(ServerRun { program: self.0, referee, load, clients, wall_times })
     }
 
     fn checks(&self) -> Vec<&'static CheckInfo> {
@@ -132,47 +114,18 @@ impl UserProgram for ServerSystem {
     }
 }
 
-/// The servers that have exchanged no data with another one since the load began.
-type Loners = Arc<Mutex<BTreeSet<NodeId>>>;
-
-/// Tells the streams of crashes, and notes which servers talk. It checks nothing.
-struct NetworkWatcher {
-    program: &'static ServerProgram,
-    network: StreamNetwork,
-    loners: Loners,
-}
-
-impl RunChecker for NetworkWatcher {
-    fn checks(&self) -> Vec<&'static CheckInfo> {
-        Vec::new()
-    }
-
-    fn observe(&mut self, now: Time, seen: &Observed<'_>, world: &View<'_>, _: &mut CheckFailures) {
-        self.network.observe(seen, world);
-        if let Observed::Delivered { packet } = seen
-            && packet.kind.name() == "data"
-            && packet.from.max(packet.to).0 <= self.program.file.nodes
-            && now >= Time::ZERO + self.program.file.client.start.0
-        {
-            lock(&self.loners).retain(|it| ![packet.from, packet.to].contains(it));
-        }
-    }
-}
-
 struct ServerRun {
     program: &'static ServerProgram,
     referee: Arc<dyn Referee>,
-    network: StreamNetwork,
+    load: Arc<ServerLoad>,
     clients: Arc<ClientGuest>,
-    plan: Arc<Plan>,
-    loners: Loners,
     /// By server.
     wall_times: Vec<Arc<AtomicU64>>,
 }
 
 impl BlackBoxRun for ServerRun {
     fn boot(self: Arc<Self>, env: Env) -> Result<Option<LeaderProbe>, String> {
-        let streams = self.network.attach(&env);
+        let streams = self.load.network.attach(&env);
         env.clone().spawn(self.supervise(env, streams));
         Ok(None)
     }
@@ -184,35 +137,20 @@ impl BlackBoxRun for ServerRun {
         servers: Vec<NodeId>,
     ) -> Box<dyn BlackBoxClient> {
         if number == 1 {
-            self.clients.start(&self.network, env.clone());
+            self.clients.start(&self.load.network, env.clone());
         }
         Box::new(self.new_client(env, number, servers.first().copied()))
     }
 
     fn verify(self: Arc<Self>, env: Env, number: u32) -> BoxFuture<'static, ()> {
-        self.clients.start(&self.network, env.clone());
-        Box::pin(async move {
-            let has_written = self.clients.has_written();
-            self.new_client(env, number, None).verify().await;
-            let idleness = match lock(&self.loners).last() {
-                _ if !has_written => "no write succeeded during the load".into(),
-                Some(it) => {
-                    format!("{it} exchanged no data with another server after `client.start`")
-                }
-                None => return,
-            };
-            match plans::is_undisturbed(&self.program.file, &self.plan) {
-                true => self.referee.violate(REAL_WORK, idleness),
-                false => self.referee.unreached(idleness),
-            }
-        })
+        self.clients.start(&self.load.network, env.clone());
+        Box::pin(self.new_client(env, number, None).verify())
     }
 }
 
 impl ServerRun {
     fn new_client(&self, env: Env, number: u32, server: Option<NodeId>) -> ServerClient {
-        let guest = self.clients.clone();
-        ServerClient { guest, env, number, server: server.unwrap_or(NodeId(1)) }
+        ServerClient::new(self.load.clone(), self.clients.clone(), env, number, server)
     }
 
     async fn supervise(self: Arc<Self>, env: Env, streams: StreamHost) {

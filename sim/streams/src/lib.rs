@@ -5,7 +5,8 @@
 //! a power failure they stay half open, until a message reaches the next boot.
 //!
 //! Acknowledgements are no messages: a sender knows at once what has arrived. That halves the
-//! events of a run. This package knows nothing of the programs that use the streams.
+//! events of a run. The streams know nothing of the programs that use them. `servers` has the load
+//! and the faults for such programs.
 
 #![warn(missing_docs)]
 
@@ -13,6 +14,8 @@ mod connection;
 mod host;
 mod network;
 mod segment;
+#[allow(missing_docs, reason = "only `internal` exports these items")]
+mod servers;
 
 /// For the packages of shardlab. These items may change in any release.
 #[doc(hidden)]
@@ -21,4 +24,11 @@ pub mod internal {
     pub use crate::host::{ByteStream, StreamHost, StreamListener, StreamNetwork};
     pub use crate::network::address_of;
     pub use crate::segment::{Ipv4Addr, Segment, SegmentContent, SocketAddrV4};
+    pub use crate::servers::client::{MethodCaller, ServerClient, shown};
+    pub use crate::servers::load::{LoadChecks, ServerLoad};
+    pub use crate::servers::operation::{
+        APPEND, DELETE, GET, MethodCall, MethodOutcome, PUT, STORE_CALLS, SWAP,
+    };
+    pub use crate::servers::workload::{ServerFault, ServerWorkload, all_faults, host_name};
+    pub use crate::servers::{plans, requests};
 }

@@ -1,18 +1,19 @@
 //! Draws the load and the faults. A server does not say whether it leads, so the seed picks the
 //! victims.
 
-use crate::description::{ServerFault, SystemFile};
-use crate::operation::{GET, MethodCall, PUT};
+use super::operation::{GET, MethodCall, PUT};
+use super::workload::{ServerFault, ServerWorkload};
 use labrpc::Rng;
 use labrpc::sim::{
     CrashTiming, DiskConditions, DurationRange, Effect, NetConditions, RunLimits, SimDuration,
     TRUE_RATE,
 };
-use sim::plan::{Action, Client, Fault, KvOp, Op, Plan, Selector};
-use sim::scenario::{PlanBuilder, Scenario};
+use serde::Deserialize;
+use sim_model::plan::{Action, Client, Fault, KvOp, Op, Plan, Selector};
+use sim_scenarios::{PlanBuilder, Scenario};
 
-const NO_FAULTS: &str = "no-faults";
-pub(crate) const SWARM: &str = "swarm";
+pub const NO_FAULTS: &str = "no-faults";
+pub const SWARM: &str = "swarm";
 /// The scenarios with one kind of fault. A description names the kinds by the same words.
 const SINGLE_FAULTS: [(ServerFault, &str, &str); 7] = [
     (ServerFault::Partitions, "partitions", "Cut links between servers, and restore them."),
@@ -24,19 +25,19 @@ const SINGLE_FAULTS: [(ServerFault, &str, &str); 7] = [
     (ServerFault::Clocks, "clocks", "Let a clock run fast or slow, or jump ahead."),
 ];
 
-pub(crate) fn scenarios(file: &SystemFile) -> Vec<Scenario> {
+pub fn scenarios(load: &ServerWorkload, about_swarm: &'static str) -> Vec<Scenario> {
     // The system replaces this plan with that of `draw`.
     let empty = |builder: &mut PlanBuilder| builder.plan(1);
-    let chosen = SINGLE_FAULTS.iter().filter(|it| file.faults.contains(&it.0));
+    let chosen = SINGLE_FAULTS.iter().filter(|it| load.faults.contains(&it.0));
     let mut all = vec![Scenario::extended(NO_FAULTS, "Run only the load.", empty)];
     all.extend(chosen.map(|(_, name, about)| Scenario::extended(name, about, empty)));
-    all.push(Scenario::swarm(SWARM, "Mix the faults, and delay goroutines at locks.", empty));
+    all.push(Scenario::swarm(SWARM, about_swarm, empty));
     all
 }
 
-pub(crate) fn draw(file: &SystemFile, scenario: &str, seed: u64) -> Plan {
-    let (mut plan, mut rng) = (Plan::new(scenario, seed, file.nodes), Plan::rng(scenario, seed));
-    plan.suite.clone_from(&file.name);
+pub fn draw(load: &ServerWorkload, scenario: &str, seed: u64) -> Plan {
+    let (mut plan, mut rng) = (Plan::new(scenario, seed, load.nodes), Plan::rng(scenario, seed));
+    plan.suite.clone_from(&load.name);
     (plan.knobs.noop, plan.final_phase.converge) = (false, false);
     // The last client has a shorter limit for each operation, whose report says more.
     plan.final_phase.within = SimDuration::secs(1_800);
@@ -44,17 +45,17 @@ pub(crate) fn draw(file: &SystemFile, scenario: &str, seed: u64) -> Plan {
         RunLimits { time: SimDuration::secs(3_600), events_per_ms: 100_000, ..plan.limits };
     // With a slower sync, more crashes interrupt one.
     plan.disk.sync = DurationRange::millis(1, *rng.pick(&[2, 5, 10]));
-    if !file.server.strict_disk {
+    if !load.strict_disk {
         // Each page is a write of its own, so a longer write can still survive in part.
         (plan.disk.keep, plan.disk.tear) = (500_000, 0);
     }
-    let (start, duration) = (file.client.start.0, file.client.duration.0);
+    let (start, duration) = (load.start.0, load.duration.0);
     let (start, end) = (start.as_millis() as u64, (start + duration).as_millis() as u64);
     plan.clients =
-        clients(file, &mut Plan::rng(&format!("load of {scenario}"), seed), scenario == SWARM);
+        clients(load, &mut Plan::rng(&format!("load of {scenario}"), seed), scenario == SWARM);
     plan.sleep(SimDuration::millis(end));
     let is_drawn =
-        |it: &&(_, &str, _)| it.1 == scenario || (scenario == SWARM && file.faults.contains(&it.0));
+        |it: &&(_, &str, _)| it.1 == scenario || (scenario == SWARM && load.faults.contains(&it.0));
     let mut kinds = Vec::from_iter(SINGLE_FAULTS.iter().filter(is_drawn));
     rng.shuffle(&mut kinds);
     kinds.truncate(rng.in_range(1..=3) as usize);
@@ -78,35 +79,49 @@ pub(crate) fn draw(file: &SystemFile, scenario: &str, seed: u64) -> Plan {
     plan
 }
 
+/// Checks a plan from a file. `operations` says where the user names the operations.
+pub fn check(load: &ServerWorkload, plan: &Plan, operations: &str) -> Result<(), String> {
+    if (plan.groups, plan.servers) != (1, load.nodes) {
+        return Err(format!("`{}` has one group of {} servers", load.name, load.nodes));
+    }
+    for op in plan.service_ops() {
+        let KvOp::Custom(op) = op else { continue };
+        let MethodCall { call, key, value } =
+            MethodCall::deserialize(op).map_err(|why| format!("the operation `{op}`: {why}"))?;
+        if !load.operations.contains_key(&call) {
+            return Err(format!("`{op}` calls none of {operations}"));
+        } else if (key + &value).contains(char::is_control) {
+            return Err(format!("`{op}` has a control character"));
+        }
+    }
+    Ok(())
+}
+
 /// Whether this is an unchanged plan without faults, in which a system has no excuse to be idle.
-pub(crate) fn is_undisturbed(file: &SystemFile, plan: &Plan) -> bool {
-    let drawn = draw(file, NO_FAULTS, plan.seed);
+pub(crate) fn is_undisturbed(load: &ServerWorkload, plan: &Plan) -> bool {
+    let drawn = draw(load, NO_FAULTS, plan.seed);
     (&plan.clients, &plan.script, &plan.faults) == (&drawn.clients, &drawn.script, &drawn.faults)
 }
 
 /// A swarm leaves some operations out and favours others, since some bugs need long series of few.
-fn clients(file: &SystemFile, rng: &mut Rng, is_swarm: bool) -> Vec<Client> {
-    let (table, mut names) = (&file.client, Vec::new());
-    for (name, weight) in &table.operations {
+fn clients(load: &ServerWorkload, rng: &mut Rng, is_swarm: bool) -> Vec<Client> {
+    let mut names = Vec::new();
+    for (name, weight) in &load.operations {
         let factor = if is_swarm { *rng.pick(&[0, 1, 1, 4]) } else { 1 };
-        let is_needed = [GET, PUT].contains(&&**name) || !table.operations.contains_key(PUT);
+        let is_needed = [GET, PUT].contains(&&**name) || !load.operations.contains_key(PUT);
         names.extend(vec![name; *weight as usize * factor.max(usize::from(is_needed))]);
     }
-    let keys = if is_swarm { rng.in_range(1..=table.keys.into()) } else { table.keys.into() };
-    let pause = 1_000_000 * u64::from(file.clients()) / u64::from(table.rate);
-    let (count, mut values) = ((table.duration.0.as_micros() as u64).div_ceil(pause), 1..);
-    Vec::from_iter((0..file.clients()).map(|nth| {
+    let keys = if is_swarm { rng.in_range(1..=load.keys.into()) } else { load.keys.into() };
+    let pause = 1_000_000 * u64::from(load.clients) / u64::from(load.rate);
+    let (count, mut values) = ((load.duration.0.as_micros() as u64).div_ceil(pause), 1..);
+    Vec::from_iter((0..load.clients).map(|nth| {
         let ops = (0..count).zip(&mut values).map(|(_, value)| {
             let op = MethodCall::new(rng.pick(&names).as_str(), rng.below(keys), value);
             // Half of the operations follow the previous one at once.
             let after = SimDuration::micros(rng.below(2) * rng.below(4 * pause));
             Op::Kv { after, op: KvOp::Custom(serde_json::json!(op)) }
         });
-        Client {
-            talks_to: Selector::s(nth % file.nodes + 1),
-            from: table.start,
-            ops: ops.collect(),
-        }
+        Client { talks_to: Selector::s(nth % load.nodes + 1), from: load.start, ops: ops.collect() }
     }))
 }
 

@@ -1,32 +1,32 @@
-//! An operation of the user's client: in a plan, on the way to the guest, and in the history.
+//! An operation of the user's client: in a plan, on the way to that client, and in the history.
 
 use bytes::Bytes;
+use history::{Call, Expect, Reply, ReportedKey};
 use kvapi::{OpKind, OpResult, OpStatus, Txn, TxnOp, TxnReply};
 use serde::{Deserialize, Serialize};
-use sim::history::{Call, Expect, Reply, ReportedKey};
-use sim::system::kv::CallError;
+use sim_model::system::kv::CallError;
 
-pub(crate) const GET: &str = "Get";
-pub(crate) const PUT: &str = "Put";
-pub(crate) const APPEND: &str = "Append";
-pub(crate) const DELETE: &str = "Delete";
-pub(crate) const SWAP: &str = "CompareAndSwap";
+pub const GET: &str = "Get";
+pub const PUT: &str = "Put";
+pub const APPEND: &str = "Append";
+pub const DELETE: &str = "Delete";
+pub const SWAP: &str = "CompareAndSwap";
 /// The methods whose history must be linearizable. The user judges all others.
-pub(crate) const STORE_CALLS: [&str; 5] = [GET, PUT, APPEND, DELETE, SWAP];
+pub const STORE_CALLS: [&str; 5] = [GET, PUT, APPEND, DELETE, SWAP];
 
 /// The `custom` operation of a plan.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct MethodCall {
-    pub(crate) call: String,
-    pub(crate) key: String,
+pub struct MethodCall {
+    pub call: String,
+    pub key: String,
     #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub(crate) value: String,
+    pub value: String,
 }
 
-/// The kinds of frames from `driver/main.go`.
+/// How a call of the user's client has ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum MethodOutcome {
+pub enum MethodOutcome {
     Done,
     /// `Get` has found no key, or `CompareAndSwap` another value.
     Negative,

@@ -1,13 +1,13 @@
 //! Words the segments of streams for traces. A reader wants requests and replies, so all other
 //! segments are details.
 
-use sim_streams::internal::{Segment, SegmentContent};
+use crate::segment::{Segment, SegmentContent};
 
 /// The start of the description of a segment that is no request or reply.
 const OPAQUE: &str = "stream of ";
 const SHOWN_CHARS: usize = 100;
 
-pub(crate) fn describe(body: &[u8]) -> Option<String> {
+pub fn describe(body: &[u8]) -> Option<String> {
     Some(match Segment::decode(body)?.content {
         SegmentContent::Connect(_, to) => format!("port {}", to.port()),
         SegmentContent::Data(bytes) => {
@@ -18,7 +18,7 @@ pub(crate) fn describe(body: &[u8]) -> Option<String> {
 }
 
 /// The message is the kind of a segment, a comma, and its description.
-pub(crate) fn is_detail(message: &str) -> bool {
+pub fn is_detail(message: &str) -> bool {
     match message.split_once(", ").unwrap_or_default() {
         ("data", content) => content.starts_with(OPAQUE),
         (kind, _) => kind != "reset",

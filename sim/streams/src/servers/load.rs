@@ -1,0 +1,110 @@
+//! What the clients of one run share, and the check that the servers have worked.
+
+use super::operation::{APPEND, GET, PUT};
+use super::plans;
+use super::workload::ServerWorkload;
+use crate::host::StreamNetwork;
+use bytes::Bytes;
+use labrpc::sim::{Observed, View};
+use labrpc::{NodeId, Time, lock};
+use sim_model::checks::CheckInfo;
+use sim_model::plan::Plan;
+use sim_model::system::black_box::Referee;
+use sim_model::system::{CheckFailures, RunChecker};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
+
+/// The checks of the load, in the terms of one kind of system.
+pub struct LoadChecks {
+    pub availability: &'static CheckInfo,
+    pub real_work: &'static CheckInfo,
+    /// What the user calls the start of the load.
+    pub start: &'static str,
+}
+
+pub struct ServerLoad {
+    pub network: StreamNetwork,
+    pub(super) workload: ServerWorkload,
+    pub(super) checks: LoadChecks,
+    pub(super) referee: Arc<dyn Referee>,
+    pub(super) state: Mutex<LoadState>,
+    plan: Arc<Plan>,
+    loners: Loners,
+}
+
+#[derive(Default)]
+pub(super) struct LoadState {
+    /// By key: the value that a client has last read or written.
+    pub(super) latest: BTreeMap<String, Bytes>,
+    /// The methods that have succeeded.
+    pub(super) proven: BTreeSet<String>,
+    pub(super) keys: BTreeSet<String>,
+}
+
+impl ServerLoad {
+    pub fn begin(
+        workload: ServerWorkload,
+        checks: LoadChecks,
+        plan: Arc<Plan>,
+        referee: Arc<dyn Referee>,
+    ) -> Arc<ServerLoad> {
+        let (network, state) = (StreamNetwork::default(), Mutex::default());
+        let talkers = workload.servers().filter(|_| workload.servers_talk && workload.nodes > 1);
+        let loners = Arc::new(Mutex::new(talkers.collect()));
+        referee.add_checker(Box::new(NetworkWatcher {
+            servers: workload.nodes,
+            start: Time::ZERO + workload.start.0,
+            network: network.clone(),
+            loners: Arc::clone(&loners),
+        }));
+        Arc::new(ServerLoad { network, workload, checks, referee, state, plan, loners })
+    }
+
+    /// Without `Put` and `Append`, any method of the user may be the one that writes.
+    pub(super) fn has_written(&self) -> bool {
+        let creates = |name: &String| [PUT, APPEND].contains(&name.as_str());
+        let is_store = self.workload.operations.keys().any(creates);
+        lock(&self.state).proven.iter().any(|it| if is_store { creates(it) } else { it != GET })
+    }
+
+    pub(super) fn report_idleness(&self, has_written: bool) {
+        let start = self.checks.start;
+        let idleness = match lock(&self.loners).last() {
+            _ if !has_written => "no write succeeded during the load".into(),
+            Some(it) => format!("{it} exchanged no data with another server after {start}"),
+            None => return,
+        };
+        match plans::is_undisturbed(&self.workload, &self.plan) {
+            true => self.referee.violate(self.checks.real_work, idleness),
+            false => self.referee.unreached(idleness),
+        }
+    }
+}
+
+/// The servers that have exchanged no data with another one since the load began.
+type Loners = Arc<Mutex<BTreeSet<NodeId>>>;
+
+/// Tells the streams of crashes, and notes which servers talk. It checks nothing.
+struct NetworkWatcher {
+    servers: u32,
+    start: Time,
+    network: StreamNetwork,
+    loners: Loners,
+}
+
+impl RunChecker for NetworkWatcher {
+    fn checks(&self) -> Vec<&'static CheckInfo> {
+        Vec::new()
+    }
+
+    fn observe(&mut self, now: Time, seen: &Observed<'_>, world: &View<'_>, _: &mut CheckFailures) {
+        self.network.observe(seen, world);
+        if let Observed::Delivered { packet } = seen
+            && packet.kind.name() == "data"
+            && packet.from.max(packet.to).0 <= self.servers
+            && now >= self.start
+        {
+            lock(&self.loners).retain(|it| ![packet.from, packet.to].contains(it));
+        }
+    }
+}

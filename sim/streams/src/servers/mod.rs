@@ -1,0 +1,9 @@
+//! Tests ordinary servers on streams, whatever their language: the plans, the clients and their
+//! history. The caller starts the servers, and executes the calls of the user's client.
+
+pub(crate) mod client;
+pub(crate) mod load;
+pub(crate) mod operation;
+pub mod plans;
+pub mod requests;
+pub(crate) mod workload;
