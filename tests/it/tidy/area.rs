@@ -373,6 +373,8 @@ const AREAS: &[Area] = &[
             "adapters/go-labs/src/files.rs",
             "adapters/go-labs/src/imports.rs",
             "adapters/go-labs/src/overlay.rs",
+            "adapters/tokio/src/testing.rs",
+            "adapters/tonic-store/build.rs",
         ],
         may_name: ANY_DEPENDENCY,
         prints: true,

@@ -1,0 +1,44 @@
+//! Runs a script as the only server of a service.
+
+use sim::plan::Fault;
+use sim::prelude::*;
+use sim::runner::Record;
+use sim_tokio::{ServiceResult, TokioService};
+
+/// The check that fails and its detail, or `pass`.
+pub fn verdict(suite: &Suite, scenario: &str, seed: u64, edit: impl FnOnce(&mut Plan)) -> String {
+    let mut plan = suite.plan(suite.scenario(scenario).unwrap(), seed, None);
+    edit(&mut plan);
+    let report = sim::testing::execute_plan(&suite.system, &plan, Record::Nothing);
+    report.violation().map_or("pass".into(), |it| format!("{}: {}", it.check, it.detail))
+}
+
+/// What the script returns, or else the verdict. The times of faults are in milliseconds.
+pub fn run_with<F>(seed: u64, faults: &[(u64, Action)], script: fn() -> F) -> String
+where
+    F: Future<Output = ServiceResult<String>> + Send + 'static,
+{
+    let serve = move |_| async move { Err(script().await?.into()) };
+    let service = TokioService::new("script", serve, async |_| Ok(()));
+    let suite = service.operation("Idle", async |(), _, _| Ok(())).suite();
+    let fault = |(at, action)| Fault { at: SimDuration::millis(at), action };
+    let verdict = verdict(&suite, "no-faults", seed, |plan| {
+        (plan.clients, plan.faults) = (Vec::new(), faults.iter().cloned().map(fault).collect());
+    });
+    verdict.replace("server-runs: S1 has returned the error: ", "")
+}
+
+pub fn run<F: Future<Output = ServiceResult<String>> + Send + 'static>(
+    script: fn() -> F,
+) -> String {
+    run_with(0, &[], script)
+}
+
+pub async fn sleep(millis: u64) {
+    tokio::time::sleep(std::time::Duration::from_millis(millis)).await;
+}
+
+#[track_caller]
+pub fn assert_has(text: &str, part: &str) {
+    assert!(text.contains(part), "`{part}` is not in: {text}");
+}

@@ -1,0 +1,7 @@
+//! The tests of the package, as one program.
+
+mod files;
+mod http;
+mod lab;
+mod runtime;
+mod sockets;
