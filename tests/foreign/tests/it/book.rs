@@ -56,7 +56,12 @@ fn updated(page: &str) -> String {
 
 #[test]
 fn the_pages_show_the_current_code() {
-    for file in [PAGE, "docs/how-to/bring-your-own-ring.md", "docs/how-to/test-any-protocol.md"] {
+    for file in [
+        PAGE,
+        "docs/how-to/bring-your-own-ring.md",
+        "docs/how-to/test-any-protocol.md",
+        "docs/how-to/test-a-tokio-service.md",
+    ] {
         let page = read(file);
         let updated = updated(&page);
         if std::env::var_os("UPDATE_PAGES").is_some() {
