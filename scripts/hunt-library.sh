@@ -3,7 +3,8 @@
 # The exit codes are those of `hunt`; 2 also means that the library could not be built.
 set -euo pipefail
 
-usage="usage: scripts/hunt-library.sh raft-rs|openraft|hashicorp|etcd VERSION|DIR [options of hunt]"
+libraries="raft-rs|openraft|hashicorp|etcd-raft|etcd"
+usage="usage: scripts/hunt-library.sh $libraries VERSION|DIR [options of hunt]"
 fail() { echo "error: $*" >&2; exit 2; }
 
 case ${1-} in
@@ -18,7 +19,8 @@ case $library in
   openraft) crate=openraft supported="0.9.7 and later 0.9" pattern='^0\.9\.([7-9]|[1-9][0-9]+)$' ;;
   hashicorp)
     supported="1.1.2 and later 1.x" pattern='^1\.(1\.[2-9]|([2-9]|[1-9][0-9]+)\.[0-9]+)$' ;;
-  *) fail "there is no adapter for \`$library\`; use raft-rs, openraft, hashicorp or etcd" ;;
+  etcd-raft) supported="3.4.23 and later 3.x" pattern='^3\.([4-9]|[1-9][0-9]+)\.[0-9]+$' ;;
+  *) fail "there is no adapter for \`$library\`; use one of: ${libraries//|/, }" ;;
 esac
 checkout=''
 if ! [[ $version =~ $pattern ]]; then
@@ -30,13 +32,13 @@ command -v cargo > /dev/null || fail "cargo is not installed; see https://rustup
 
 adapters=$(cd "$(dirname "$0")/../adapters" && pwd -P)
 
-# One program serves all releases of this library, because it builds the Go code itself.
-if [ "$library" = hashicorp ]; then
+# One program serves all releases of a library in Go, because it builds the Go code itself.
+if [ "$library" = hashicorp ] || [ "$library" = etcd-raft ]; then
   command -v go > /dev/null || fail "Go is not installed; see https://go.dev/dl"
   built=$(cd "$adapters/.." &&
-    cargo build --release -p hashicorp-lab --message-format json-render-diagnostics) ||
+    cargo build --release -p "$library-lab" --message-format json-render-diagnostics) ||
     fail "cannot build the adapter of $library"
-  program=$(sed -n 's/.*"executable":"\([^"]*hashicorp-lab\)".*/\1/p' <<< "$built")
+  program=$(sed -n 's/.*"executable":"\([^"]*-lab\)".*/\1/p' <<< "$built")
   exec "${program/#"$PWD"\//./}" hunt --library "$version" "$@"
 fi
 
@@ -66,7 +68,7 @@ program=$target/bin/$name
 # A lock file holds one release, so each gets a workspace. All share the compiled laboratory.
 workspace=$target/versions/$name
 mkdir -p "$workspace" "$target/bin"
-for member in controls openraft raft-rs; do
+for member in controls openraft raft-rs tokio tonic-store; do
   ln -sfn "../../../$member" "$workspace/$member"
 done
 sed 's|path = "\.\./|path = "../../../../|' "$adapters/Cargo.toml" > "$workspace/Cargo.toml"
@@ -85,7 +87,8 @@ printf %s "$patches" >> "$workspace/Cargo.toml"
   # Cargo only warns if the version of a patch does not fit, and takes a release instead.
   ! grep -q '^\[\[patch\.unused\]\]' Cargo.lock ||
     fail "the adapter of $library supports $supported, but \`$version\` has another version"
-  cargo build --release --workspace --bin "$library-lab" --target-dir "$target" ||
+  cargo build --release --workspace --exclude sim-tokio --exclude tonic-store \
+    --bin "$library-lab" --target-dir "$target" ||
     fail "cannot build the adapter against $library $version"
   # A hunt that still runs keeps its own file.
   cp "$target/release/$library-lab" "$program.$$"
