@@ -88,6 +88,8 @@ pub(crate) fn environment(env: &Env, knobs: &Knobs) -> Vec<String> {
         ("inputs_per_ready", knobs.inputs_per_ready.unwrap_or(0).into()),
         ("check_quorum", knobs.check_quorum.into()),
         ("pre_vote", knobs.pre_vote.into()),
+        // Most guests end before they need a collection.
+        ("GOGC", 800),
     ];
     let numbers = numbers.into_iter().chain(ALL.iter().map(|it| (it.name, it.get(env))));
     numbers.map(|(name, value)| format!("{name}={value}")).collect()
