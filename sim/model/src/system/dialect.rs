@@ -122,8 +122,9 @@ impl Difference {
                  until the server accepts entries that were sent later"
             }
             Difference::AsksBeforeOwnTerm => {
-                "A server's term is durable before it grants a vote, acknowledges an entry, or \
-                 sends as a leader. Its own vote is durable before that vote counts"
+                "A server's term is durable before it grants a vote, acknowledges an entry, sends \
+                 as a leader, or asks for votes with an entry that is not durable. Its own vote is \
+                 durable before that vote counts"
             }
             Difference::PreVoteForOwnLeader => {
                 "A server that hears from its leader must deny the pre-votes of all other servers"

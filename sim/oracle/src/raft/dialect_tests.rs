@@ -288,11 +288,12 @@ fn an_early_vote_request_needs_a_durable_term_and_is_no_vote() {
 }
 
 #[test]
-fn only_a_message_that_promises_nothing_may_precede_its_term() {
+fn only_a_message_that_a_crash_leaves_true_may_precede_its_term() {
     let (term, prev) = (Term(2), Default::default());
     let messages = [
-        vote_request(false),
+        MessageSummary::VoteRequest { term, last: (Index(1), Term(1)), pre: false },
         MessageSummary::AppendReply { term, match_index: Some(Index(0)) },
+        MessageSummary::VoteRequest { term, last: (Index(2), Term(1)), pre: false },
         MessageSummary::AppendReply { term, match_index: Some(Index(1)) },
         MessageSummary::VoteReply { term, granted: true, pre: false },
         MessageSummary::Append { term, prev, entries: 0, commit: Index(0) },
@@ -304,8 +305,8 @@ fn only_a_message_that_promises_nothing_may_precede_its_term() {
         it.append(1, 1, 1, "a");
         messages.each_ref().map(|message| it.send(1, 2, message).is_ok())
     };
-    assert_eq!(sends(&[AsksBeforeOwnTerm]), [true, true, false, false, false]);
-    assert_eq!(sends(&[]), [false; 5]);
+    assert_eq!(sends(&[AsksBeforeOwnTerm]), [true, true, false, false, false, false]);
+    assert_eq!(sends(&[]), [false; 6]);
 }
 
 #[test]

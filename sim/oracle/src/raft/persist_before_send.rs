@@ -94,13 +94,16 @@ impl Invariant for PersistBeforeSend {
         if !known.is_server(from) {
             return Ok(());
         }
-        if let MessageSummary::VoteRequest { .. }
-        | MessageSummary::AppendReply { match_index: Some(Index(0)), .. } = wire
-            && known.dialect.has(Difference::AsksBeforeOwnTerm)
-        {
-            return Ok(());
-        }
         let durable = &known.server(from).durable;
+        if known.dialect.has(Difference::AsksBeforeOwnTerm) {
+            match **wire {
+                MessageSummary::VoteRequest { term, last, pre: false } if durable.term < term => {
+                    return asks_with_durable_log(known, from, term, last);
+                }
+                MessageSummary::AppendReply { match_index: Some(Index(0)), .. } => return Ok(()),
+                _ => {}
+            }
+        }
         let what = packet.kind;
         if let Some(term) = wire.term()
             && durable.term < term
@@ -135,6 +138,24 @@ impl Invariant for PersistBeforeSend {
             _ => Ok(()),
         }
     }
+}
+
+/// After a crash, the candidate can enter this term again and count the earlier replies. So its
+/// durable log must deserve them (§5.4.1).
+fn asks_with_durable_log(
+    known: &GhostState,
+    candidate: NodeId,
+    term: Term,
+    (index, of): (Index, Term),
+) -> CheckResult {
+    let log = &known.server(candidate).durable.log;
+    if (log.last_term(), log.last()) >= (of, index) {
+        return Ok(());
+    }
+    Err(format!(
+        "{candidate} asks for votes in {term} with {index} of {of}, but neither that term nor that \
+         entry is durable"
+    ))
 }
 
 fn voted(known: &GhostState, voter: NodeId, term: Term, candidate: NodeId) -> CheckResult {
