@@ -7,7 +7,7 @@ use std::io::{self, ErrorKind, SeekFrom};
 use std::path::Path;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncSeek, AsyncWrite, ReadBuf};
 
 /// The simulated disk is in the memory of the host.
@@ -100,7 +100,7 @@ impl OpenOptions {
             let (name, machine) = (names::existing(disk, &name)?, BootMachine::current());
             let id = machine.env.next_id_in_boot();
             lock(&machine.open_files).insert(id, name);
-            Ok(File { machine, id, options, position: 0 })
+            Ok(File { machine, id, options, position: 0, has_yielded: false })
         })
         .await
     }
@@ -112,6 +112,7 @@ pub struct File {
     id: u64,
     options: OpenOptions,
     position: u64,
+    has_yielded: bool,
 }
 
 impl File {
@@ -171,6 +172,16 @@ impl File {
         }
     }
 
+    /// tokio gives a read or a write to another thread, so other tasks run between two of them.
+    fn poll_turn(&mut self, context: &Context<'_>) -> Poll<()> {
+        if std::mem::take(&mut self.has_yielded) {
+            return Poll::Ready(());
+        }
+        self.has_yielded = true;
+        context.waker().wake_by_ref();
+        Poll::Pending
+    }
+
     fn read_now(&mut self, into: &mut ReadBuf<'_>) -> io::Result<()> {
         let file = self.content(self.options.read)?;
         let left = file.size().map_err(io_error)?.saturating_sub(self.position);
@@ -211,6 +222,7 @@ impl AsyncRead for File {
         context: &mut Context<'_>,
         into: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        ready!(self.poll_turn(context));
         self.machine.clone().poll(context, |_| Poll::Ready(self.read_now(into)))
     }
 }
@@ -221,6 +233,7 @@ impl AsyncWrite for File {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
+        ready!(self.poll_turn(context));
         self.machine.clone().poll(context, |_| Poll::Ready(self.write_now(bytes)))
     }
 

@@ -126,3 +126,18 @@ fn a_process_that_crashes_at_a_write_sees_no_error() {
     });
     assert_eq!(said, "ab");
 }
+
+#[test]
+fn another_task_can_write_between_two_writes() {
+    let said = run(|| async {
+        let append = |letter| async move {
+            let mut log = fs::OpenOptions::new().append(true).create(true).open("log").await?;
+            log.write_u8(letter).await?;
+            log.write_u8(letter).await
+        };
+        let (one, other) = (tokio::spawn(append(b'a')), tokio::spawn(append(b'b')));
+        one.await?.and(other.await?)?;
+        Ok(fs::read_to_string("log").await?)
+    });
+    assert!(said == "abab" || said == "baba", "{said}");
+}
