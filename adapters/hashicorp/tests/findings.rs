@@ -54,6 +54,11 @@ fn each_plan_replays_and_a_hunt_is_deterministic() {
     let (code, said) = lab(&format!("hunt --seeds 2 --known-from known.txt {options}"));
     assert_eq!(code, Some(0), "{said}");
     assert!(said.contains("(first: hashicorp swarm, seed 1): transfer-ends"), "{said}");
+    // verify-counts-nonvoters, verify-counts-old-replies and deposed-leader-replicates.
+    for (seed, check) in [(45, "read-index"), (49, "read-index"), (56, "log-well-formed")] {
+        let (_, said) = lab(&format!("replay straggler-swarm --seed {seed} --hang-after 900"));
+        assert!(said.contains(&format!("VIOLATED  {check}")), "{said}");
+    }
 }
 
 #[test]
@@ -72,7 +77,7 @@ fn each_finding_has_a_control_that_passes() {
 }
 
 #[test]
-fn a_hunt_in_a_checkout_finds_its_own_mistake_and_prints_a_command_that_works() {
+fn a_checkout_whose_leader_waits_for_a_follower_fails_and_gets_a_command_that_works() {
     if !has_library() {
         return;
     }
@@ -90,14 +95,15 @@ fn a_hunt_in_a_checkout_finds_its_own_mistake_and_prints_a_command_that_works() 
         ln -s "$1/src/golang.org" vendor
         ln -s "$1"/src/github.com/{armon,fatih,mattn} vendor/github.com
         ln -s "$1"/src/github.com/hashicorp/go* vendor/github.com/hashicorp
-        sed -i 's/) runLeader() {/& panic("only in this branch")/' raft.go
+        wait='for _, it := range r.leaderState.replState { if it.failures > 0 { time.Sleep(2e9) } }'
+        sed -i "s/) dispatchLogs(.*{/& $wait/" raft.go
         cd ..
-        "$0" hunt --library 'my raft' --seeds 1 --no-save --hang-after 900"#,
+        "$0" run minority-swarm --library 'my raft' --seeds 2 --no-save --hang-after 900"#,
     );
-    assert!(code == Some(1) && said.contains("only in this branch"), "{said}");
+    assert!(code == Some(1) && said.contains("VIOLATED  agreement"), "{said}");
     let replay = said.lines().find_map(|line| line.trim().strip_prefix("Replay:")).unwrap();
     let (code, said) = shell(replay);
-    assert!(code == Some(1) && said.contains("only in this branch"), "{said}");
+    assert!(code == Some(1) && said.contains("VIOLATED  agreement"), "{said}");
 }
 
 #[test]

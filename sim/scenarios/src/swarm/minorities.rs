@@ -1,7 +1,8 @@
 //! Short runs in which only a minority of followers is faulty, so no command needs an election.
 //!
 //! Other scenarios allow many seconds for a command. That hides a leader that waits for a faulty
-//! follower until some timeout. Here each command has one election timeout.
+//! follower until some timeout. Here each command has the longest election timeout that the seed
+//! has drawn, before a system adapts it.
 
 use labrpc::Rng;
 use labrpc::sim::{DurationRange, SimDuration};
