@@ -15,7 +15,7 @@ func (c *cluster) sendSnapshot() {
 func TestChangeAfterSnapshot(t *testing.T) {
 	c := newCluster(1, 2, 3, 4)
 	leader, slow := c.elect(1, 2, 3, 4), c.servers[3]
-	leader.change("r4")
+	leader.change("l4")
 	for _, receivers := range [][]uint64{{2, 3}, {1}, {2, 3}} {
 		c.work(1, 2, 3)
 		c.deliver(receivers...)

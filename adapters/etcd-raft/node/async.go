@@ -36,10 +36,11 @@ func (s *server) handleReady(ready raft.Ready) {
 		return
 	}
 	s.noteReads(ready.ReadStates)
-	holds := holdsMessages && s.leads() && s.store.term < s.watcher.term
 	var waiting []message
 	for _, it := range ready.Messages {
-		if holds && !raft.IsLocalMsgTarget(get(it.To)) {
+		kind := get(it.Type)
+		isHarmless := raft.IsLocalMsg(kind) || kind == pb.MsgPreVote || kind == pb.MsgHeartbeatResp
+		if holdsMessages && get(it.Term) > s.store.term && !isHarmless {
 			waiting = append(waiting, it)
 		} else {
 			s.route(it)

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"go.etcd.io/etcd/raft"
+	pb "go.etcd.io/etcd/raft/raftpb"
 )
 
 // mayPropose waits for the disk, so that an index and a term are promised only once, even if the
@@ -30,6 +31,17 @@ func (s *server) mayChange() bool {
 	w := &s.watcher
 	return s.mayPropose() && w.newest().index <= s.applied && w.termOf(s.applied) == w.term &&
 		!w.newest().leavesByItself
+}
+
+// change proposes a step from the members at this index.
+func (s *server) change(id, since uint64, it *pb.ConfChangeV2) {
+	isAccepted := s.mayChange() && s.watcher.newest().index == since &&
+		s.library.ProposeConfChange(it) == nil
+	s.answerProposal(id, isAccepted)
+	if isAccepted && repeatsChanges && s.mayPropose() {
+		// The library logs an empty entry instead, or drops the proposal.
+		_ = s.library.ProposeConfChange(it)
+	}
 }
 
 func (s *server) survey(id uint64) {

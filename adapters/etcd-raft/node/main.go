@@ -19,6 +19,7 @@ var (
 	electionNanos      = setting("election_nanos")
 	inputsPerReady     = limit("inputs_per_ready")
 	guardsChanges      = setting("etcd-raft.guard_changes") == 1
+	repeatsChanges     = setting("etcd-raft.repeat_changes") == 1
 	unreachablePercent = setting("etcd-raft.unreachable_percent")
 	followersRead      = setting("etcd-raft.follower_reads") == 1
 	retainedEntries    = setting("etcd-raft.retained_entries")
@@ -89,8 +90,7 @@ func (s *server) handle(frame guest.Frame) {
 	case frameSurvey:
 		s.survey(n[0])
 	case frameChange:
-		s.answerProposal(n[0], s.mayChange() && s.watcher.newest().index == n[1] &&
-			s.library.ProposeConfChange(proposal(n[2], n[3], n[4], n[5])) == nil)
+		s.change(n[0], n[1], proposal(n[2], n[3], n[4], n[5]))
 	}
 }
 

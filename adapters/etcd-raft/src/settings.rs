@@ -42,7 +42,12 @@ pub(crate) const ALL: &[OwnSetting] = &[
     OwnSetting::new(
         "etcd-raft.hold_messages",
         &[1, 1, 1, 0],
-        "1: with asynchronous writes, the messages of a leader wait until its term is durable",
+        "1: with asynchronous writes, a candidate requests no votes until its term is durable",
+    ),
+    OwnSetting::new(
+        "etcd-raft.repeat_changes",
+        &[0, 0, 1],
+        "1: the operator proposes each change twice, so the library must refuse one",
     ),
     OwnSetting::new(
         "etcd-raft.unreachable_percent",
