@@ -11,8 +11,8 @@ export CLIPPY_ARGS RUSTC_WORKSPACE_WRAPPER
 cargo build --locked --target-dir target --bins --test '*'
 cargo test --locked --target-dir target --quiet --test '*'
 
-for library in raft-rs openraft; do
-  lab=target/debug/$library-lab
+for library in raft-rs openraft openraft-0.10; do
+  lab=target/debug/${library/./-}-lab
   for plan in "$library"/plans/*.json; do
     expected=$(sed -n "s/^$(basename "$plan" .json): //p" "$library/plans/expected.txt")
     said=$("$lab" replay "$plan" --hang-after 900 || true)

@@ -16,7 +16,9 @@ shift 2
 if [ "$library" = etcd ]; then exec "$(dirname "$0")/../adapters/etcd/hunt.sh" "$version" "$@"; fi
 case $library in
   raft-rs) crate=raft supported="0.7.0" pattern='^0\.7\.0$' ;;
-  openraft) crate=openraft supported="0.9.7 and later 0.9" pattern='^0\.9\.([7-9]|[1-9][0-9]+)$' ;;
+  openraft)
+    crate=openraft supported="0.9 from 0.9.7 on, and 0.10 from 0.10.2 on"
+    pattern='^0\.(9\.[7-9]|10\.[2-9]|(9|10)\.[1-9][0-9]+)$' ;;
   hashicorp)
     supported="1.1.2 and later 1.x" pattern='^1\.(1\.[2-9]|([2-9]|[1-9][0-9]+)\.[0-9]+)$' ;;
   etcd-raft) supported="3.4.23 and later 3.x" pattern='^3\.([4-9]|[1-9][0-9]+)\.[0-9]+$' ;;
@@ -63,12 +65,24 @@ if [ -n "$checkout" ]; then
   mkdir -p "${link%/*}"
   ln -sfn "$checkout" "$link"
 fi
-program=$target/bin/$name
+program=$target/bin/$name adapter=$library-lab
+# Each series of openraft has its own adapter, and its own release in the lock file.
+if [ "$library" = openraft ]; then
+  number=$version
+  if [ -n "$checkout" ]; then
+    number=$(sed -En '/^\[(workspace\.)?package\]/,/^\[/s/^version *= *"([^"]*)".*/\1/p' \
+      "$checkout/openraft/Cargo.toml" "$checkout/Cargo.toml" 2> /dev/null || true)
+  fi
+  case $number in
+    0.10.*) adapter=openraft-0-10-lab selection[0]=openraft@0.10 ;;
+    *) selection[0]=openraft@0.9 ;;
+  esac
+fi
 
 # A lock file holds one release, so each gets a workspace. All share the compiled laboratory.
 workspace=$target/versions/$name
 mkdir -p "$workspace" "$target/bin"
-for member in controls openraft raft-rs tokio tonic-store; do
+for member in controls openraft openraft-0.10 openraft-shared raft-rs tokio tonic-store; do
   ln -sfn "../../../$member" "$workspace/$member"
 done
 sed 's|path = "\.\./|path = "../../../../|' "$adapters/Cargo.toml" > "$workspace/Cargo.toml"
@@ -88,10 +102,10 @@ printf %s "$patches" >> "$workspace/Cargo.toml"
   ! grep -q '^\[\[patch\.unused\]\]' Cargo.lock ||
     fail "the adapter of $library supports $supported, but \`$version\` has another version"
   cargo build --release --workspace --exclude sim-tokio --exclude tonic-store \
-    --bin "$library-lab" --target-dir "$target" ||
+    --bin "$adapter" --target-dir "$target" ||
     fail "cannot build the adapter against $library $version"
   # A hunt that still runs keeps its own file.
-  cp "$target/release/$library-lab" "$program.$$"
+  cp "$target/release/$adapter" "$program.$$"
   mv "$program.$$" "$program"
 ) 9> "$target/build.lock"
 exec "${program/#"$PWD"\//./}" hunt "$@"

@@ -1,11 +1,11 @@
 //! `RaftLogStorage` on the simulated disk. Its calls are the events of a server.
 
-use crate::events::ServerParts;
-use crate::settings::{EAGER_PURGE, SAVE_COMMITTED};
+use crate::settings::EAGER_PURGE;
 use crate::types::{self, Stored, Types, log_id, position};
-use labrpc::{EntryPayload, Event, Index, NodeId, Role, lock};
+use labrpc::{Index, lock};
 use openraft::storage::{LogFlushed, RaftLogStorage};
 use openraft::{Entry, LogId, LogState, RaftLogReader, Vote};
+use openraft_shared::ServerParts;
 use sim_library::LogRecord;
 use std::ops::RangeBounds;
 use std::sync::Arc;
@@ -38,19 +38,7 @@ impl RaftLogStorage<Types> for DiskLog {
     }
 
     async fn save_vote(&mut self, vote: &Vote<u32>) -> Stored<()> {
-        let ServerParts { env, store, .. } = &*self.0;
-        let (term, candidate) = (types::term(vote.leader_id), NodeId(vote.leader_id.node_id));
-        if store.image().vote.0 != term {
-            env.emit(&Event::Term { term, vote: Some(candidate) });
-        }
-        let role = match (candidate == env.id(), vote.committed) {
-            (true, true) => Role::Leader,
-            (true, false) => Role::Candidate,
-            (false, _) => Role::Follower,
-        };
-        self.0.set_role(role, term);
-        store.write(vec![LogRecord::Vote(term, Some(candidate), vote.committed.into())]);
-        store.sync().await;
+        self.0.save_vote(types::term(vote.leader_id), vote.committed).await;
         Ok(())
     }
 
@@ -60,14 +48,7 @@ impl RaftLogStorage<Types> for DiskLog {
     }
 
     async fn save_committed(&mut self, committed: Option<LogId<u32>>) -> Stored<()> {
-        let (id, how) = (position(committed), SAVE_COMMITTED.get(&self.0.env));
-        self.0.set_commit(id.0);
-        if how > 0 {
-            self.0.store.write(vec![LogRecord::Commit(id)]);
-        }
-        if how > 1 {
-            self.0.store.sync().await;
-        }
+        self.0.save_committed(position(committed)).await;
         Ok(())
     }
 
@@ -79,28 +60,13 @@ impl RaftLogStorage<Types> for DiskLog {
     where
         I: IntoIterator<Item = Entry<Types>>,
     {
-        let (notes, mut records) = (&mut *lock(&self.0.notes), Vec::new());
-        for entry in entries.into_iter().map(types::stored_entry) {
-            self.0.env.emit(&entry.appended());
-            notes.members_are_due |= matches!(entry.payload, EntryPayload::Membership(_));
-            if let EntryPayload::Command(command) = &entry.payload
-                && let Some(at) = notes.proposals.iter().position(|it| it.0 == command)
-            {
-                _ = notes.proposals.remove(at).1.send(entry.id);
-            }
-            records.push(LogRecord::Entry(entry));
-        }
-        self.0.store.write(records);
+        self.0.append(entries.into_iter().map(types::stored_entry));
         self.0.store.sync_then(|| flushed.log_io_completed(Ok(())));
         Ok(())
     }
 
     async fn truncate(&mut self, from: LogId<u32>) -> Stored<()> {
-        lock(&self.0.notes).members_are_due = true;
-        // Before a snapshot, the library may also drop entry 0, which all logs share.
-        self.0.env.emit(&Event::Truncated { from: Index(from.index.max(1)) });
-        self.0.store.write(vec![LogRecord::Truncate(Index(from.index))]);
-        self.0.store.sync().await;
+        self.0.truncate(Index(from.index)).await;
         Ok(())
     }
 

@@ -1,16 +1,16 @@
 //! `RaftStateMachine` for a service in memory, with durable snapshots.
 
-use crate::events::ServerParts;
-use crate::settings::{APPLY_DELAY, BUILD_DELAY};
 use crate::types::{self, Stored, Types, position};
-use labrpc::{Event, Rng, lock};
+use labrpc::Rng;
 use openraft::storage::RaftStateMachine;
 use openraft::{
     EmptyNode, Entry, EntryPayload, LogId, RaftSnapshotBuilder, Snapshot, SnapshotMeta,
     StoredMembership,
 };
+use openraft_shared::settings::{APPLY_DELAY, BUILD_DELAY};
+use openraft_shared::{PendingSnapshot, ServerParts};
 use sim::system::OwnSetting;
-use sim_library::{LogRecord, StoredSnapshot, encode};
+use sim_library::{StoredSnapshot, encode};
 use std::io::Cursor;
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,7 +45,7 @@ impl ServiceMachine {
 }
 
 impl RaftStateMachine<Types> for ServiceMachine {
-    type SnapshotBuilder = FrozenState;
+    type SnapshotBuilder = PendingSnapshot;
 
     async fn applied_state(
         &mut self,
@@ -66,12 +66,12 @@ impl RaftStateMachine<Types> for ServiceMachine {
         Ok(entries.into_iter().map(apply).collect())
     }
 
-    async fn get_snapshot_builder(&mut self) -> FrozenState {
+    async fn get_snapshot_builder(&mut self) -> PendingSnapshot {
         let ServerParts { env, service, .. } = &*self.parts;
         self.meta.snapshot_id = format!("{}-{}-{}", env.id(), env.boot().0, env.next_id_in_boot());
         let (last, meta) = (position(self.meta.last_log_id), encode(&self.meta));
         let snapshot = StoredSnapshot { last, meta, state: service.snapshot() };
-        FrozenState { parts: self.parts.clone(), snapshot, built: self.delay(BUILD_DELAY) }
+        PendingSnapshot { parts: self.parts.clone(), snapshot, built: self.delay(BUILD_DELAY) }
     }
 
     async fn begin_receiving_snapshot(&mut self) -> Stored<Box<Cursor<Vec<u8>>>> {
@@ -84,17 +84,9 @@ impl RaftStateMachine<Types> for ServiceMachine {
         data: Box<Cursor<Vec<u8>>>,
     ) -> Stored<()> {
         self.delay(APPLY_DELAY).await;
-        let ServerParts { env, store, service, notes, .. } = &*self.parts;
-        let last @ (index, term) = position(meta.last_log_id);
-        let kept_suffix = store.image().entries(index.0..).next().is_some_and(|it| it.id >= last);
-        env.emit(&Event::Installed { index, term, kept_suffix });
-        service.restore(index, data.get_ref());
         self.meta = meta.clone();
-        let snapshot = StoredSnapshot { last, meta: encode(meta), state: data.into_inner().into() };
-        let purge = lock(notes).purge.take().map(LogRecord::Purge);
-        lock(notes).members_are_due = true;
-        store.write([LogRecord::Snapshot(snapshot)].into_iter().chain(purge).collect());
-        store.sync().await;
+        let (last, state) = (position(meta.last_log_id), data.into_inner().into());
+        self.parts.install(StoredSnapshot { last, meta: encode(meta), state }).await;
         Ok(())
     }
 
@@ -103,22 +95,8 @@ impl RaftStateMachine<Types> for ServiceMachine {
     }
 }
 
-pub struct FrozenState {
-    parts: Arc<ServerParts>,
-    snapshot: StoredSnapshot,
-    built: labrpc::Sleep,
-}
-
-impl RaftSnapshotBuilder<Types> for FrozenState {
+impl RaftSnapshotBuilder<Types> for PendingSnapshot {
     async fn build_snapshot(&mut self) -> Stored<Snapshot<Types>> {
-        (&mut self.built).await;
-        let (ServerParts { env, store, .. }, (index, term)) = (&*self.parts, self.snapshot.last);
-        // A later snapshot may have arrived from the leader meanwhile.
-        if !self.parts.has_snapshot_of(index) {
-            env.emit(&Event::Compacted { index, term });
-            store.write(vec![LogRecord::Snapshot(self.snapshot.clone())]);
-        }
-        store.sync().await;
-        Ok(library_snapshot(&self.snapshot))
+        Ok(library_snapshot(self.store().await))
     }
 }

@@ -1,10 +1,10 @@
 //! Both ends of openraft's calls, on the simulated network.
 
-use crate::settings::{BACKOFF, GUARD, PARTIAL};
+use crate::settings::GUARD;
 use crate::types::{Types, position, term};
-use crate::wire::{APPEND, ChunkResult, Replied, SNAPSHOT, VOTE};
+use crate::wire::{APPEND, ChunkResult, SNAPSHOT, VOTE};
 use bytes::Bytes;
-use labrpc::{Env, Event, Kind, NodeId, Request, Time};
+use labrpc::{Env, Event, Kind, NodeId, Time};
 use openraft::error::{
     Infallible, InstallSnapshotError, RPCError, RaftError, RemoteError, Unreachable,
 };
@@ -14,6 +14,8 @@ use openraft::raft::{
     VoteRequest, VoteResponse,
 };
 use openraft::{EmptyNode, LogIdOptionExt, Raft, RaftNetwork, RaftNetworkFactory};
+use openraft_shared::Replied;
+use openraft_shared::settings::{BACKOFF, PARTIAL};
 use serde::de::DeserializeOwned;
 use sim_library::encode;
 use std::time::Duration;
@@ -105,18 +107,18 @@ impl RaftNetwork<Types> for LinkTo {
 }
 
 /// The reply to another server. `None`: the library has stopped.
-pub async fn answer(raft: &Raft<Types>, Request { kind, body, .. }: &Request) -> Option<Bytes> {
-    if *kind == APPEND {
-        let it: AppendEntriesRequest<Types> = labgob::decode(body).expect("a server wrote it");
+pub async fn answer(raft: Raft<Types>, kind: Kind, body: Bytes) -> Option<Bytes> {
+    if kind == APPEND {
+        let it: AppendEntriesRequest<Types> = labgob::decode(&body).expect("a server wrote it");
         let last = position(it.entries.last().map(|entry| entry.log_id).or(it.prev_log_id)).0;
         let term = term(it.vote.leader_id);
         Some(encode(&(raft.append_entries(it).await.ok()?, term, Some(last))))
-    } else if *kind == VOTE {
-        let it: VoteRequest<u32> = labgob::decode(body).expect("a server wrote it");
+    } else if kind == VOTE {
+        let it: VoteRequest<u32> = labgob::decode(&body).expect("a server wrote it");
         let term = term(it.vote.leader_id);
         Some(encode(&(raft.vote(it).await.ok()?, term, None::<()>)))
     } else {
-        let it: InstallSnapshotRequest<Types> = labgob::decode(body).expect("a server wrote it");
+        let it: InstallSnapshotRequest<Types> = labgob::decode(&body).expect("a server wrote it");
         let (term, last) =
             (term(it.vote.leader_id), it.done.then(|| position(it.meta.last_log_id).0));
         Some(encode(&(Box::pin(raft.install_snapshot(it)).await, term, last)))

@@ -3,9 +3,7 @@
 use futures::FutureExt;
 use labrpc::{Env, Rng, Sleep, Time};
 use openraft::{AsyncRuntime, Instant, OptionalSend, TokioRuntime};
-use std::ops::{Add, AddAssign, Sub, SubAssign};
-use std::pin::Pin;
-use std::task::{Context, Poll};
+use openraft_shared::clock::WithTimeout;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
@@ -71,19 +69,6 @@ impl AsyncRuntime for NodeRuntime {
     }
 }
 
-pub struct WithTimeout<F>(Pin<Box<F>>, Sleep);
-
-impl<F: Future> Future for WithTimeout<F> {
-    type Output = Result<F::Output, &'static str>;
-
-    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        match self.0.poll_unpin(context) {
-            Poll::Ready(output) => Poll::Ready(Ok(output)),
-            Poll::Pending => self.1.poll_unpin(context).map(|()| Err("the time is over")),
-        }
-    }
-}
-
 /// Nanoseconds on the clock of a node. The library computes times before the start of this clock.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct NodeInstant(i64);
@@ -94,38 +79,4 @@ impl Instant for NodeInstant {
     }
 }
 
-impl Add<Duration> for NodeInstant {
-    type Output = Self;
-
-    fn add(self, span: Duration) -> Self {
-        NodeInstant(self.0.saturating_add_unsigned(span.as_nanos() as u64))
-    }
-}
-
-impl Sub<Duration> for NodeInstant {
-    type Output = Self;
-
-    fn sub(self, span: Duration) -> Self {
-        NodeInstant(self.0.saturating_sub_unsigned(span.as_nanos() as u64))
-    }
-}
-
-impl Sub for NodeInstant {
-    type Output = Duration;
-
-    fn sub(self, earlier: Self) -> Duration {
-        Duration::from_nanos((self.0 - earlier.0).max(0) as u64)
-    }
-}
-
-impl AddAssign<Duration> for NodeInstant {
-    fn add_assign(&mut self, span: Duration) {
-        *self = *self + span;
-    }
-}
-
-impl SubAssign<Duration> for NodeInstant {
-    fn sub_assign(&mut self, span: Duration) {
-        *self = *self - span;
-    }
-}
+openraft_shared::instant_operators!(NodeInstant);

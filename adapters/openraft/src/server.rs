@@ -1,36 +1,26 @@
 //! Starts a server, and uses `Raft` as an application does.
 
-use crate::events::ServerParts;
+use crate::events::shown;
 use crate::log::DiskLog;
 use crate::machine::ServiceMachine;
 use crate::network::{self, LinkFactory};
-use crate::settings::{self, RETAIN, TRIGGERS};
+use crate::settings;
 use crate::types::{self, Types, position};
 use bytes::Bytes;
-use futures::channel::oneshot;
-use futures::future::{BoxFuture, Either, select};
+use futures::future::BoxFuture;
 use labrpc::{Role, lock};
 use openraft::{ChangeMembers, EmptyNode, Raft};
+use openraft_shared::ServerParts;
+use openraft_shared::settings::{RETAIN, TRIGGERS};
 use sim::prelude::{Booted, Env, Index, NodeId, PeerSetup, RaftPeer, Term};
-use sim_library::{CLIENT, KvService, LogId, LogStore, MemberChange, next_change, seeded_select};
-use std::pin::pin;
+use sim_library::{LogId, MemberChange, next_change, seeded_select};
 use std::sync::Arc;
 use std::time::Duration;
 
 pub async fn boot(env: Env, setup: PeerSetup) -> Result<Booted, String> {
-    if u64::from(env.id().0) >= types::IDS {
-        return Err(format!("the adapter supports only servers with ids below {}", types::IDS));
-    }
     let config = Arc::new(settings::config(&env, &setup.knobs)?);
-    let (store, service) = (LogStore::open(&env).await?, KvService::new(&env, &setup));
-    let found = store.image().clone();
-    let parts = Arc::new(ServerParts {
-        env: env.clone(),
-        setup,
-        store,
-        service,
-        notes: Default::default(),
-    });
+    let parts = ServerParts::open(env.clone(), setup).await?;
+    let found = parts.store.image().clone();
     let (log, machine) = (DiskLog(parts.clone()), ServiceMachine::new(parts.clone()));
     if let Some((index, _)) = found.commit.filter(|commit| *commit > found.covered()) {
         parts.set_commit(index);
@@ -49,7 +39,9 @@ pub async fn boot(env: Env, setup: PeerSetup) -> Result<Booted, String> {
     lock(&parts.notes).members_are_due = true;
     let last_at_boot = found.last().unwrap_or_default();
     let server = Arc::new(Application { raft, parts, last_at_boot, change: Default::default() });
-    env.spawn(server.clone().accept());
+    let raft = server.raft.clone();
+    let answer = move |kind, body| network::answer(raft.clone(), kind, body);
+    env.spawn(server.parts.clone().accept(server.clone(), answer));
     env.spawn(server.clone().watch());
     if TRIGGERS.get(&env) == 1 {
         env.spawn(server.clone().operate());
@@ -66,30 +58,12 @@ struct Application {
 }
 
 impl Application {
-    async fn accept(self: Arc<Self>) {
-        let ServerParts { env, service, .. } = &*self.parts;
-        loop {
-            let (request, server) = (env.accept().await, self.clone());
-            if request.kind == CLIENT {
-                service.serve(server, request);
-                continue;
-            }
-            lock(&self.parts.notes).open_requests += 1;
-            env.spawn(async move {
-                if let Some(reply) = network::answer(&server.raft, &request).await {
-                    server.parts.env.reply(&request, reply);
-                }
-                lock(&server.parts.notes).open_requests -= 1;
-            });
-        }
-    }
-
     async fn watch(self: Arc<Self>) {
         let ServerParts { env, service, setup, .. } = &*self.parts;
         let (metrics, data) = (self.raft.metrics(), self.raft.data_metrics());
         loop {
             env.sleep(setup.knobs.heartbeat.0).await;
-            self.parts.report(&metrics.borrow(), data.borrow().last_log.map(position));
+            self.parts.report(shown(&metrics.borrow(), data.borrow().last_log.map(position)));
             // The library's own policy counts only entries, and only at a commit.
             if service.is_snapshot_due() {
                 _ = self.raft.trigger().snapshot().await;
@@ -132,14 +106,6 @@ impl Application {
         next_change(&types::members(stored.membership()), wanted, current, true)
     }
 
-    /// The library notices a finished snapshot only between bursts of proposals, and leaves back
-    /// pressure to the application.
-    fn is_overloaded(&self) -> bool {
-        let ServerParts { service, store, notes, .. } = &*self.parts;
-        let uncovered = service.applied().0.saturating_sub(store.image().covered().0.0);
-        uncovered > 10 && service.is_snapshot_due() && !lock(notes).proposals.is_empty()
-    }
-
     /// Whether a resumed leader may have applied more before its restart.
     fn is_reverted(&self) -> bool {
         let (index, term) = self.last_at_boot;
@@ -149,24 +115,11 @@ impl Application {
 
 impl RaftPeer for Application {
     fn start(&self, command: Bytes) -> BoxFuture<'_, Option<LogId>> {
-        Box::pin(async move {
-            if self.is_overloaded() {
-                return None;
-            }
-            let (sender, appended) = oneshot::channel();
-            lock(&self.parts.notes).proposals.push((command.clone(), sender));
-            let place = match select(appended, pin!(self.raft.client_write(command))).await {
-                Either::Left((place, _)) => place.ok(),
-                Either::Right(_) => None,
-            };
-            lock(&self.parts.notes).proposals.retain(|(_, sender)| !sender.is_canceled());
-            place
-        })
+        Box::pin(self.parts.propose(command.clone(), self.raft.client_write(command)))
     }
 
     fn state(&self) -> (Term, bool) {
-        let role = lock(&self.parts.notes).role;
-        role.map(|(role, term)| (term, role == Role::Leader)).unwrap_or_default()
+        self.parts.state()
     }
 
     fn snapshot(&self, _: Index, _: Bytes) {}

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use labrpc::{EntryPayload, Index, Members, NodeId, Term};
 use openraft::{EmptyNode, EntryPayload as Content, LeaderId, LogId, Membership};
+use openraft_shared::IDS;
 use sim_library::StoredEntry;
 use std::collections::BTreeSet;
 use std::io::Cursor;
@@ -19,9 +20,6 @@ openraft::declare_raft_types!(
 );
 
 pub type Stored<T> = Result<T, openraft::StorageError<u32>>;
-
-/// The last two digits of a reported term are the id of its candidate.
-pub const IDS: u64 = 100;
 
 pub fn term(leader: LeaderId<u32>) -> Term {
     Term(leader.term * IDS + u64::from(leader.node_id))

@@ -7,15 +7,12 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse,
     VoteRequest, VoteResponse,
 };
-use sim::prelude::{Direction, Index, Kind, MessageClass, MessageSummary, Term};
+use openraft_shared::Replied;
+use sim::prelude::{Direction, Kind, MessageClass, MessageSummary};
 
 pub const VOTE: Kind = Kind::new("vote");
 pub const APPEND: Kind = Kind::new("append");
 pub const SNAPSHOT: Kind = Kind::new("snapshot");
-
-/// openraft's replies do not say what they acknowledge. For the checks, each one travels with the
-/// term of its request, and with the last entry that a success covers.
-pub type Replied<T> = (T, Term, Option<Index>);
 
 pub type ChunkResult = Result<InstallSnapshotResponse<u32>, RaftError<u32, InstallSnapshotError>>;
 

@@ -1,0 +1,89 @@
+//! openraft 0.10 as a system under test, with the command line of the laboratory.
+
+mod events;
+mod log;
+mod machine;
+mod network;
+mod runtime;
+mod server;
+mod settings;
+mod types;
+mod wire;
+
+use futures::future::BoxFuture;
+use sim::prelude::*;
+use sim::system::{Dialect, Difference, OwnSetting};
+use sim_library::RaftLibrary;
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+fn main() -> std::process::ExitCode {
+    sim::cli::main(&sim_library::suites(OpenraftTen))
+}
+
+struct OpenraftTen;
+
+impl RaftLibrary for OpenraftTen {
+    const SUITES: [&'static str; 2] = ["openraft", "openraft-kv"];
+
+    fn boot(&self, env: Env, setup: PeerSetup) -> BoxFuture<'static, Result<Booted, String>> {
+        Box::pin(server::boot(env, setup))
+    }
+
+    fn capabilities(&self) -> Capabilities {
+        Capabilities {
+            snapshots: true,
+            pre_vote: true,
+            transfer: true,
+            noop: true,
+            reads: true,
+            own_state: true,
+            membership: true,
+            ..Capabilities::default()
+        }
+    }
+
+    fn dialect(&self) -> Dialect {
+        Dialect::default()
+            .with(Difference::JointConsensus, "`docs::data::extended_membership`")
+            .with(Difference::LogStartsAtZero, "`docs::cluster_control::cluster_formation`")
+            .with(
+                Difference::CandidateInTerm,
+                "`docs::data::leader_id`; T305 is term 3 of server 5",
+            )
+            .with(Difference::SoleVoterCampaignsAtOnce, "`Engine::election_deadline`")
+            .with(
+                Difference::TruncatesBeforeSnapshot,
+                "`docs::protocol::replication::snapshot_replication`",
+            )
+            .with(Difference::LeaseRefusesVotes, "`docs::protocol::replication::leader_lease`")
+            .with(Difference::QueuedRequests, "`docs::internal::threading`")
+            .with(Difference::RefusalKeepsTerm, "`Engine::handle_vote_req`")
+    }
+
+    fn own_settings(&self) -> &'static [OwnSetting] {
+        settings::ALL
+    }
+
+    fn survives_fork(&self) -> bool {
+        true
+    }
+
+    fn kinds(&self, class: MessageClass) -> &'static [Kind] {
+        wire::kinds(class)
+    }
+
+    fn decode(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<MessageSummary> {
+        wire::summary(kind, direction, body)
+    }
+
+    fn flaw(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<String> {
+        (kind == wire::APPEND && direction == Direction::Request).then(|| wire::flaw(body))?
+    }
+
+    /// A new leader always appends a blank entry.
+    fn adapt_plan(&self, plan: &mut Plan) {
+        plan.knobs.noop = true;
+    }
+}
