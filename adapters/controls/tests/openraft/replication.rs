@@ -65,3 +65,31 @@ async fn deposed_leader_replicates_and_an_acknowledged_write_is_lost() {
     assert_eq!(cluster.read(2).await, "xybc");
     assert_eq!([1, 3, 4, 5].map(|id| cluster.text(id)), ["abc"; 4]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn deposed_leader_sends_snapshot_of_a_later_term_under_its_old_vote() {
+    let cluster = TextCluster::new(5).await;
+    let refuse = |links: fn(u64, u64) -> bool| {
+        cluster.route(move |from, to, _| match links(from, to) {
+            true => Treatment::Refuse,
+            false => Treatment::Deliver,
+        });
+    };
+    // The task for node 2 backs off for the second time, with the order to send a snapshot.
+    refuse(|_, to| to == 2);
+    cluster.write(1, "a").await;
+    cluster.compact(1).await;
+    pass_millis(510).await;
+
+    refuse(|from, to| from == 1 || to == 2);
+    cluster.elect(3).await;
+    cluster.write(3, "b").await;
+    cluster.compact(1).await;
+    assert_eq!(cluster.metrics(1).state, ServerState::Follower);
+
+    cluster.cut_off(&[1, 2]);
+    pass_millis(500).await;
+    let disk = cluster.store(2).disk().clone();
+    assert_eq!(disk.snapshot.unwrap().meta.last_log_id.unwrap().leader_id.term, 2);
+    assert_eq!(disk.vote.unwrap().leader_id.term, 1);
+}
