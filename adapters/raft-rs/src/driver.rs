@@ -116,7 +116,7 @@ impl RawDriver {
                 next_tick = next_tick.max(now - self.setup.knobs.election.max.0);
                 while next_tick <= now {
                     next_tick += tick;
-                    self.node.tick();
+                    self.tick();
                     self.report();
                     self.reads.retain(|_, read| read.deadline > now);
                 }
@@ -140,6 +140,19 @@ impl RawDriver {
             }
         })
         .await
+    }
+
+    fn tick(&mut self) {
+        self.node.tick();
+        let one_in = settings::REQUESTS.get(&self.env);
+        if one_in == 0 || self.rng.below(one_in) > 0 {
+            return;
+        }
+        let log = &self.node.raft.raft_log;
+        if log.committed == log.last_index() || settings::GUARD_REQUESTS.get(&self.env) == 0 {
+            // The library refuses unless the server follows a leader, and has an entry of its term.
+            _ = self.node.request_snapshot();
+        }
     }
 
     #[track_caller]
@@ -254,7 +267,10 @@ impl RawDriver {
         let snapshot = last_of(ready.snapshot()).0;
         if !ready.snapshot().is_empty() {
             self.committed = (Vec::new(), Time::NEVER);
-            self.service.restore(snapshot, &ready.snapshot().data);
+            // A requested snapshot may hold the state that the service has already.
+            if settings::REQUESTS.get(&self.env) == 0 || snapshot != self.service.applied() {
+                self.service.restore(snapshot, &ready.snapshot().data);
+            }
             self.report_members();
         }
         if !ready.committed_entries().is_empty() {

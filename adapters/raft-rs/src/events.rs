@@ -92,7 +92,10 @@ impl Reported {
     }
 
     fn update_log(&mut self, raft: &Raft<DiskStorage>, events: &mut Vec<Event>) {
-        if let Some(snapshot) = raft.snap().filter(|it| last_of(it) != self.base) {
+        // After `request_snapshot`, the same snapshot can replace the log a second time.
+        let is_emptied = !self.terms.is_empty() && raft.raft_log.last_index() == self.base.0.0;
+        if let Some(snapshot) = raft.snap().filter(|it| last_of(it) != self.base || is_emptied) {
+            events.extend(self.dropped_suffix(last_of(snapshot)));
             self.reset(last_of(snapshot), snapshot.get_metadata().get_conf_state().clone());
             events.push(Event::Installed {
                 index: self.base.0,
@@ -114,6 +117,14 @@ impl Reported {
             self.push(entry);
             events.push(self.entry(entry).appended());
         }
+    }
+
+    /// The checks assume that a log keeps the entries after a snapshot that matches it.
+    fn dropped_suffix(&self, (index, term): LogId) -> Option<Event> {
+        let covered = index.0.checked_sub(self.base.0.0)? as usize;
+        let has_suffix =
+            covered < self.terms.len() && (covered == 0 || self.terms[covered - 1] == term.0);
+        has_suffix.then(|| Event::Truncated { from: index.next() })
     }
 
     fn update_leader(&mut self, raft: &Raft<DiskStorage>, events: &mut Vec<Event>) {

@@ -3,6 +3,7 @@
 mod changes;
 mod driver;
 mod events;
+mod leases;
 mod server;
 mod settings;
 mod storage;
@@ -72,8 +73,17 @@ impl RaftLibrary for RaftRs {
         wire::flaw(body)
     }
 
-    /// A new leader always appends an empty entry.
     fn adapt_plan(&self, plan: &mut Plan) {
+        // A new leader always appends an empty entry.
         plan.knobs.noop = true;
+        leases::restrict(plan);
+        // A follower refuses entries while it waits for a requested snapshot, so it is not healthy.
+        if plan.scenario == "minority-swarm" {
+            plan.unset(settings::REQUESTS.name);
+        }
+        // Signatures name this setting, so it must appear only where it has an effect.
+        if !plan.settings().contains_key(settings::REQUESTS.name) {
+            plan.unset(settings::GUARD_REQUESTS.name);
+        }
     }
 }

@@ -1,6 +1,6 @@
 //! The configuration of raft-rs, from the knobs of a plan and from settings that the swarm draws.
 
-use raft::{Config, NO_LIMIT};
+use raft::{Config, NO_LIMIT, ReadOnlyOption};
 use sim::prelude::{Env, Knobs};
 use sim::system::OwnSetting;
 use std::time::Duration;
@@ -58,6 +58,21 @@ pub const APPLY_DELAY: OwnSetting = OwnSetting::new(
     &[0, 0, 0, 5, 30],
     "the longest time for which committed entries wait for the service",
 );
+pub const LEASE_READS: OwnSetting = OwnSetting::new(
+    "raft-rs.lease_reads",
+    &[0, 1],
+    "1: `ReadOnlyOption::LeaseBased`; drawn only with check quorum, exact clocks and no pauses",
+);
+pub const REQUESTS: OwnSetting = OwnSetting::new(
+    "raft-rs.request_snapshot",
+    &[0, 0, 0, 0, 0, 0, 30, 200],
+    "a follower calls `request_snapshot` at one in this many ticks; 0: never",
+);
+pub const GUARD_REQUESTS: OwnSetting = OwnSetting::new(
+    "raft-rs.guard_requests",
+    &[1, 1, 0],
+    "1: a follower requests a snapshot only while its whole log is committed",
+);
 
 pub const ALL: &[OwnSetting] = &[
     BATCH_APPEND,
@@ -73,6 +88,9 @@ pub const ALL: &[OwnSetting] = &[
     FOLLOWER_READS,
     RETAINED,
     APPLY_DELAY,
+    LEASE_READS,
+    REQUESTS,
+    GUARD_REQUESTS,
 ];
 
 const HEARTBEAT_TICKS: u32 = 4;
@@ -101,6 +119,10 @@ pub fn config(env: &Env, knobs: &Knobs, applied: u64) -> Config {
         max_inflight_msgs: knobs.max_inflight as usize,
         check_quorum: knobs.check_quorum,
         pre_vote: knobs.pre_vote,
+        read_only_option: match LEASE_READS.get(env) {
+            0 => ReadOnlyOption::Safe,
+            _ => ReadOnlyOption::LeaseBased,
+        },
         skip_bcast_commit: SKIP_BROADCAST.get(env) == 1,
         batch_append: BATCH_APPEND.get(env) == 1,
         priority: (id % PRIORITIES.get(env)) as i64,

@@ -5,8 +5,10 @@
 
 mod cluster;
 mod elections;
+mod leases;
 mod panics;
 mod removed_leader;
 mod replication;
+mod requested_snapshots;
 mod server;
 mod slow_disk;
