@@ -5,9 +5,11 @@ use labrpc::{Env, Sleep, Time};
 use openraft::{AsyncRuntime, Instant, OptionalSend, TokioRuntime};
 use openraft_shared::clock::WithTimeout;
 use rand::SeedableRng;
-use rand::rngs::SmallRng;
 use std::time::Duration;
 use tokio::sync::oneshot;
+
+// tidy: allow(pure): its seed comes from the node.
+type DrawnRng = rand::rngs::SmallRng;
 
 #[derive(Debug)]
 pub(crate) struct EnvRuntime;
@@ -19,7 +21,7 @@ impl AsyncRuntime for EnvRuntime {
     type Instant = EnvInstant;
     type TimeoutError = &'static str;
     type Timeout<R, T: Future<Output = R> + OptionalSend> = WithTimeout<T>;
-    type ThreadLocalRng = SmallRng;
+    type ThreadLocalRng = DrawnRng;
     // tokio's channels need no runtime.
     type Mpsc = <TokioRuntime as AsyncRuntime>::Mpsc;
     type Watch = <TokioRuntime as AsyncRuntime>::Watch;
@@ -63,10 +65,10 @@ impl AsyncRuntime for EnvRuntime {
     }
 
     // tidy: allow(pure): the library gives this name to its source of random numbers.
-    fn thread_rng() -> SmallRng {
+    fn thread_rng() -> DrawnRng {
         let env = Env::current();
         let mut rng = env.rng(&format!("openraft {}", env.next_id_in_boot()));
-        SmallRng::seed_from_u64(rng.below(u64::MAX))
+        DrawnRng::seed_from_u64(rng.below(u64::MAX))
     }
 
     fn new(_: usize) -> Self {
