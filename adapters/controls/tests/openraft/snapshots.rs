@@ -3,7 +3,7 @@
 use crate::cluster::{TextCluster, pass_millis, soon};
 use crate::network::{Carried, Treatment};
 use crate::store::SlowStep;
-use openraft::EmptyNode;
+use openraft::{EmptyNode, ServerState};
 
 /// Node 3 has applied entry 2, and crashes while it writes a snapshot of entry 4.
 async fn crash_during_installation() -> TextCluster {
@@ -123,4 +123,26 @@ async fn snapshot_with_hole_is_installed_after_two_late_chunks_without_duplicate
     cluster.crash(1).await;
     cluster.elect(3).await;
     assert_eq!(cluster.read(3).await, "aaaa\0\0\0\0cccc");
+}
+
+#[tokio::test(start_paused = true)]
+async fn chunks_are_no_heartbeats_so_their_receiver_deposes_the_leader() {
+    for (millis_per_chunk, state) in [(1, ServerState::Leader), (40, ServerState::Follower)] {
+        let cluster = TextCluster::new(3).await;
+        cluster.route(|_, to, carried| match carried {
+            Carried::Chunk { .. } => Treatment::Hold,
+            Carried::Entries { last: Some(_) } if to == 3 => Treatment::Lose,
+            _ => Treatment::Deliver,
+        });
+        cluster.write(1, &"four".repeat(50)).await;
+        cluster.compact(1).await;
+        cluster.raft(3).runtime_config().elect(true);
+        // Even the slow chunks arrive more often than heartbeats do.
+        while cluster.text(3).is_empty() && cluster.metrics(1).state == ServerState::Leader {
+            cluster.until_held(1).await;
+            pass_millis(millis_per_chunk).await;
+            cluster.release_oldest().await;
+        }
+        assert_eq!(cluster.metrics(1).state, state);
+    }
 }
