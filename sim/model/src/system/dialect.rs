@@ -56,6 +56,7 @@ pub enum Difference {
 
 impl Difference {
     /// What the checks demand of a system with this difference.
+    #[expect(clippy::too_many_lines, reason = "a table with one text for each difference")]
     pub fn rule(self) -> &'static str {
         match self {
             Difference::JointConsensus => {
