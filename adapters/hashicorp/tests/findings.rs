@@ -100,10 +100,10 @@ fn a_checkout_whose_leader_waits_for_a_follower_fails_and_gets_a_command_that_wo
         cd ..
         "$0" run minority-swarm --library 'my raft' --seeds 2 --no-save --hang-after 900"#,
     );
-    assert!(code == Some(1) && said.contains("VIOLATED  agreement"), "{said}");
+    assert!(code == Some(1) && said.contains("does not return in time"), "{said}");
     let replay = said.lines().find_map(|line| line.trim().strip_prefix("Replay:")).unwrap();
     let (code, said) = shell(replay);
-    assert!(code == Some(1) && said.contains("VIOLATED  agreement"), "{said}");
+    assert!(code == Some(1) && said.contains("does not return in time"), "{said}");
 }
 
 #[test]
