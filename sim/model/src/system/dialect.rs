@@ -54,9 +54,12 @@ pub enum Difference {
     AsksBeforeOwnTerm,
 }
 
+const DURABLE_TERM_RULE: &str = "A server's term is durable before it grants a vote, acknowledges \
+    an entry, sends as a leader, or asks for votes with an entry that is not durable. Its own vote \
+    is durable before that vote counts";
+
 impl Difference {
     /// What the checks demand of a system with this difference.
-    #[expect(clippy::too_many_lines, reason = "a table with one text for each difference")]
     pub fn rule(self) -> &'static str {
         match self {
             Difference::JointConsensus => {
@@ -122,11 +125,7 @@ impl Difference {
                 "Each TimeoutNow request permits one campaign against a leader, in any term, \
                  until the server accepts entries that were sent later"
             }
-            Difference::AsksBeforeOwnTerm => {
-                "A server's term is durable before it grants a vote, acknowledges an entry, sends \
-                 as a leader, or asks for votes with an entry that is not durable. Its own vote is \
-                 durable before that vote counts"
-            }
+            Difference::AsksBeforeOwnTerm => DURABLE_TERM_RULE,
             Difference::PreVoteForOwnLeader => {
                 "A server that hears from its leader must deny the pre-votes of all other servers"
             }
