@@ -26,12 +26,17 @@ pub(crate) async fn soon<T>(what: impl Future<Output = T>) -> T {
 pub(crate) struct WordCluster {
     board: Arc<Mutex<WordLinks>>,
     stores: BTreeMap<u64, WordStore>,
+    config: Config,
 }
 
 impl WordCluster {
     /// Voters 1 to `voters`, led by node 1. Entry 0 is the membership, and entry 1 is blank.
     pub(crate) async fn new(voters: u64) -> WordCluster {
-        let mut it = WordCluster { board: Arc::default(), stores: BTreeMap::new() };
+        Self::with_config(voters, Config::default()).await
+    }
+
+    pub(crate) async fn with_config(voters: u64, config: Config) -> WordCluster {
+        let mut it = WordCluster { board: Arc::default(), stores: BTreeMap::new(), config };
         for id in 1..=voters {
             it.start(id).await;
         }
@@ -47,7 +52,7 @@ impl WordCluster {
             snapshot_policy: SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: 0,
             enable_leader_restore: Some(false),
-            ..Config::default()
+            ..self.config.clone()
         };
         let config = Arc::new(config.validate().unwrap());
         let store = self.stores.entry(id).or_insert(WordStore::open(WordDisk::default()));
@@ -84,7 +89,13 @@ impl WordCluster {
 
     /// Loses the requests between `side` and the other nodes, and delivers all others.
     pub(crate) fn cut_off(&self, side: &'static [u64]) {
-        self.board.lock().unwrap().cut_off = side;
+        let mut board = self.board.lock().unwrap();
+        (board.cut_off, board.loses_append) = (side, None);
+    }
+
+    /// Until the next `cut_off` or `heal`, also loses each append whose receiver meets `rule`.
+    pub(crate) fn lose_appends(&self, rule: impl Fn(u64) -> bool + Send + 'static) {
+        self.board.lock().unwrap().loses_append = Some(Box::new(rule));
     }
 
     pub(crate) fn heal(&self) {

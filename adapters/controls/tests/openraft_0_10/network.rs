@@ -1,4 +1,4 @@
-//! A network that delivers a request at once, unless a test has cut its link.
+//! A network that delivers a request at once, unless a test makes it lose the request.
 
 use crate::Words;
 use crate::store::WordStore;
@@ -16,6 +16,8 @@ use std::sync::{Arc, Mutex};
 pub(crate) struct WordLinks {
     /// These nodes reach only each other.
     pub(crate) cut_off: &'static [u64],
+    /// Gets the receiver of an append.
+    pub(crate) loses_append: Option<Box<dyn Fn(u64) -> bool + Send>>,
     pub(crate) running: BTreeMap<u64, Raft<Words, WordStore>>,
 }
 
@@ -59,6 +61,9 @@ impl RaftNetworkV2<Words> for WordLine {
         request: AppendEntriesRequest<Words>,
         _: RPCOption,
     ) -> Result<AppendResult<Words>, RPCError<Words>> {
+        if self.dialer.board.lock().unwrap().loses_append.as_ref().is_some_and(|it| it(self.to)) {
+            return Err(no_reply().into());
+        }
         Ok(self.receiver()?.append_entries(request).await.map_err(|_| no_reply())?)
     }
 

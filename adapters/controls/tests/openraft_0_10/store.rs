@@ -45,6 +45,8 @@ pub(crate) struct WordStore {
     machine: Arc<Mutex<AppliedWords>>,
     /// While a test holds this lock, no installation begins, as on a slow disk.
     pub(crate) installing: Arc<tokio::sync::Mutex<()>>,
+    /// The same for a purge.
+    pub(crate) purging: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl WordStore {
@@ -53,6 +55,7 @@ impl WordStore {
             machine: Arc::new(Mutex::new(disk.snapshot.clone().unwrap_or_default())),
             disk: Arc::new(Mutex::new(disk)),
             installing: Arc::default(),
+            purging: Arc::default(),
         }
     }
 
@@ -70,7 +73,13 @@ impl RaftLogReader<Words> for WordStore {
         &mut self,
         range: R,
     ) -> io::Result<Vec<EntryOf<Words>>> {
-        Ok(self.disk().log.range(range).map(|(_, entry)| entry.clone()).collect())
+        let log = &self.disk().log;
+        // The trait demands an error for a hole.
+        let mut holes = log.keys().zip(log.keys().skip(1)).flat_map(|(one, &next)| one + 1..next);
+        if let Some(index) = holes.find(|index| range.contains(index)) {
+            return Err(io::Error::other(format!("the log has a hole at {index}")));
+        }
+        Ok(log.range(range).map(|(_, entry)| entry.clone()).collect())
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<VoteOf<Words>>> {
@@ -111,6 +120,7 @@ impl RaftLogStorage<Words> for WordStore {
     }
 
     async fn purge(&mut self, last: LogIdOf<Words>) -> io::Result<()> {
+        let _turn = self.purging.lock().await;
         let mut disk = self.disk();
         disk.log.retain(|&index, _| index > last.index);
         disk.purged = Some(last);
