@@ -2,6 +2,7 @@
 
 use crate::cluster::{ControlCluster, TIMEOUT};
 use raft::ReadOnlyOption;
+use raft::prelude::MessageType;
 
 #[test]
 fn lease_outlasts_election_and_confirms_a_stale_read() {
@@ -21,6 +22,30 @@ fn lease_outlasts_election_and_confirms_a_stale_read() {
         assert_eq!(cluster.at(2).applied, [(3, "new".into())]);
 
         cluster.at(1).read("after the write");
+        cluster.at(1).reads.clone()
+    };
+    assert_eq!(reads(ReadOnlyOption::LeaseBased), [1]);
+    assert!(reads(ReadOnlyOption::Safe).is_empty());
+}
+
+/// No server ticks, so a shorter lease would not help.
+#[test]
+fn lease_ignores_transfer_and_confirms_a_stale_read() {
+    let reads = |option| {
+        let mut cluster = ControlCluster::led_by_1(3, 0, |config| {
+            (config.check_quorum, config.read_only_option) = (true, option);
+        });
+        cluster.at(1).node.transfer_leader(2);
+        cluster.at(1).handle_readies();
+        cluster.deliver(1, 2, MessageType::MsgTimeoutNow);
+        cluster.settle(&[2, 3]);
+        cluster.at(2).propose("new");
+        cluster.settle(&[2, 3]);
+        assert_eq!(cluster.at(2).applied, [(3, "new".into())]);
+
+        assert_eq!(cluster.at(1).node.raft.lead_transferee, Some(2));
+        cluster.at(1).read("after the write");
+        cluster.settle(&[1, 2, 3]);
         cluster.at(1).reads.clone()
     };
     assert_eq!(reads(ReadOnlyOption::LeaseBased), [1]);
