@@ -4,6 +4,8 @@ use crate::cluster::{TextCluster, pass_millis, soon};
 use crate::network::{Carried, Treatment};
 use crate::store::SlowStep;
 use openraft::{EmptyNode, ServerState};
+use std::collections::BTreeSet;
+use std::sync::mpsc;
 
 /// Node 3 has applied entry 2, and crashes while it writes a snapshot of entry 4.
 async fn crash_during_installation() -> TextCluster {
@@ -144,5 +146,75 @@ async fn chunks_are_no_heartbeats_so_their_receiver_deposes_the_leader() {
             cluster.release_oldest().await;
         }
         assert_eq!(cluster.metrics(1).state, state);
+    }
+}
+
+/// The library sends one chunk in a millisecond. It draws the election timeouts here, but the long
+/// transfer outlasts three of the longest.
+#[tokio::test(start_paused = true)]
+async fn chunks_are_no_heartbeats_so_their_receiver_stays_behind_one_leader_after_another() {
+    for (chunks, stays_behind) in [(20, false), (4000, true)] {
+        let cluster = TextCluster::new(3).await;
+        cluster.cut_off(&[3]);
+        cluster.write(1, &"four".repeat(chunks)).await;
+        cluster.compact(1).await;
+        cluster.compact(2).await;
+        cluster.heal();
+        (1..=3).for_each(|id| cluster.raft(id).runtime_config().elect(true));
+        let mut led_terms = BTreeSet::new();
+        for _ in 0..200 {
+            let nodes = (1..=3).map(|id| cluster.metrics(id));
+            led_terms.extend(nodes.filter(|it| it.state.is_leader()).map(|it| it.current_term));
+            pass_millis(50).await;
+        }
+        assert_eq!(cluster.text(3).is_empty(), stays_behind);
+        assert_eq!(led_terms.len() >= 3, stays_behind, "{led_terms:?}");
+    }
+}
+
+/// The receiver is a learner, because a voter would campaign, and then refuse both senders.
+#[tokio::test(start_paused = true)]
+async fn deposed_leader_restarts_transfer_until_the_next_write() {
+    for is_deposed_leader_up in [false, true] {
+        let mut cluster = TextCluster::new(3).await;
+        cluster.write(1, &"four".repeat(1000)).await;
+        cluster.compact(1).await;
+        cluster.start(4).await.unwrap();
+        soon(cluster.raft(1).add_learner(4, EmptyNode {}, false)).await.unwrap();
+
+        // During that transfer, node 2 takes over. No append tells node 4 of the new vote.
+        cluster.route(|from, to, _| match (from, to) {
+            (1, 2 | 3) | (2, 4) => Treatment::Lose,
+            _ => Treatment::Deliver,
+        });
+        cluster.elect(2).await;
+        cluster.write(2, "a").await;
+        cluster.compact(2).await;
+        pass_millis(200).await;
+        assert_eq!(cluster.metrics(1).current_leader, Some(2));
+        if !is_deposed_leader_up {
+            cluster.crash(1).await;
+        }
+
+        let (record, starts) = mpsc::channel();
+        cluster.route(move |from, _, carried| {
+            if matches!(carried, Carried::Chunk { offset: 0 }) {
+                record.send(from).unwrap();
+            }
+            Treatment::Deliver
+        });
+        pass_millis(3000).await;
+        let starts = Vec::from_iter(starts.try_iter());
+        for id in [1, 2] {
+            let count = starts.iter().filter(|&&from| from == id).count();
+            assert_eq!(count > 500, is_deposed_leader_up, "node {id} starts {count} transfers");
+        }
+        assert_eq!(cluster.text(4).is_empty(), is_deposed_leader_up);
+
+        // The heartbeat after a commit carries the new vote.
+        cluster.heal();
+        cluster.write(2, "b").await;
+        pass_millis(3000).await;
+        assert!(cluster.text(4).ends_with("ab"));
     }
 }
