@@ -1,10 +1,15 @@
 //! A server that receives a message with a later term enters this term.
 
 use crate::ghost::{CheckResult, Fact, GhostState, Invariant, NodeMap};
-use labrpc::{Direction, Event, NodeId, Term};
+use labrpc::{Direction, Event, NodeId, Term, Time};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
 use sim_model::system::{Difference, MessageSummary};
 use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// The task that receives a message may pass it to another one. Each poll takes less than a
+/// microsecond, but a further message can arrive meanwhile.
+const PASSED_ON_WITHIN: Duration = Duration::from_micros(20);
 
 pub(super) static INFO: CheckInfo = CheckInfo {
     id: "term-catch-up",
@@ -74,9 +79,10 @@ fn keeps_term(known: &GhostState, reply: Option<&MessageSummary>) -> bool {
 struct Heard {
     /// Queued, or being handled.
     waiting: Vec<(NodeId, Term)>,
-    /// Handled. The server may still emit events for these messages at the same virtual time, so
-    /// its term is compared when the next message arrives.
+    /// Handled. The server may still emit events for these messages, so its term is compared when
+    /// a message arrives after `due`.
     handled: Vec<(NodeId, Term)>,
+    due: Time,
 }
 
 impl Invariant for TermCatchUp {
@@ -98,7 +104,9 @@ impl Invariant for TermCatchUp {
             Fact::Delivered { packet, wire } => {
                 let Some(memory) = known.memory(packet.to) else { return Ok(()) };
                 let (node, own) = (packet.to, memory.term);
-                if let Some(heard) = self.servers.get_mut(&node) {
+                if let Some(heard) = self.servers.get_mut(&node)
+                    && heard.due <= known.stamp.at
+                {
                     if let Some((from, term)) = heard.handled.drain(..).find(|it| it.1 > own) {
                         return Err(format!(
                             "{node} handled a message of {term} from {from}, but is still in {own}"
@@ -120,8 +128,11 @@ impl Invariant for TermCatchUp {
                 Ok(())
             }
             Fact::Idle { node } => {
-                if let Some(heard) = self.servers.get_mut(node) {
+                if let Some(heard) = self.servers.get_mut(node)
+                    && !heard.waiting.is_empty()
+                {
                     heard.handled.append(&mut heard.waiting);
+                    heard.due = known.stamp.at + PASSED_ON_WITHIN;
                 }
                 Ok(())
             }
@@ -165,6 +176,8 @@ mod tests {
         let mut harness = Harness::new(2, TermCatchUp::default());
         assert_eq!(deliver(&mut harness, 5), Ok(()));
         harness.observe(&Fact::Idle { node: node(1) }).unwrap();
+        assert_eq!(deliver(&mut harness, 0), Ok(()), "another task may have the message");
+        harness.now += PASSED_ON_WITHIN;
         assert!(deliver(&mut harness, 5).unwrap_err().contains("still in T0"));
     }
 
@@ -174,9 +187,11 @@ mod tests {
         deliver(&mut harness, 5).unwrap();
         harness.observe(&Fact::Idle { node: node(1) }).unwrap();
         harness.enter_term(1, 6, None);
+        harness.now += PASSED_ON_WITHIN;
         assert_eq!(deliver(&mut harness, 9), Ok(()));
         harness.observe(&Fact::Idle { node: node(1) }).unwrap();
         harness.emit(1, Event::Ignored { from: node(2), term: Term(9) }).unwrap();
+        harness.now += PASSED_ON_WITHIN;
         assert_eq!(deliver(&mut harness, 9), Ok(()));
     }
 }
