@@ -309,3 +309,15 @@ fn a_transient_violation_is_detected_when_it_happens() {
         }
     }
 }
+
+#[test]
+fn a_refusal_during_a_transfer_is_not_blamed_for_a_later_stall() {
+    let mut plan = Plan::new("custom", 1, 3);
+    plan.agree(Selector::All).bind("old", Selector::Leader);
+    plan.act(Action::Transfer { to: Selector::Followers.any(1) });
+    let (via, on, within) = (Selector::bound("old"), Selector::All, SimDuration::secs(2));
+    plan.then(Step::Agree { count: 1, size: 16, via, on, within });
+    let report = run_plan(&shardlab::suites::raft().system, &plan, Record::Nothing);
+    let detail = &report.violation().expect("the command has no leader to go to").detail;
+    assert!(detail.contains("; none of {S1} leads"), "{detail}");
+}

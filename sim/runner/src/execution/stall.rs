@@ -157,7 +157,10 @@ impl PlanRunner {
             self.committed_hash(&Proposed { hash: 0, index: *index, at }) == Some(*hash)
         };
         let copies = Vec::from_iter(entries.filter(holds));
-        match (accepted.last(), *refusal, copies.last()) {
+        // A leader may refuse commands shortly before it is deposed.
+        let leads = |node| self.state_of(node).is_some_and(|(_, leads)| leads);
+        let refusal = refusal.filter(|(node, is_late)| *is_late || leads(*node));
+        match (accepted.last(), refusal, copies.last()) {
             (None, Some((node, true)), _) => Some((
                 format!(
                     "{node} leads, but `start` does not return in time; copies of the command in \
