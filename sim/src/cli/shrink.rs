@@ -92,18 +92,17 @@ pub fn shrink(suites: &[Suite], args: &ShrinkArgs) -> Result<u8, Usage> {
     write_new(&out, &least.to_json())?;
     let seconds = started.elapsed().as_secs_f64();
     let taken = format!("{}, {seconds:.1} s", format_count(runner.runs(), "run"));
-    let is_cut_short = crate::shrink::Tester::is_spent(&runner);
+    let advice = match runner.has_lost_many_runs() {
+        true => {
+            "Too many smaller plans hung or crashed. If they are only slow, raise --hang-after."
+        }
+        false => "Shrink the new file with a larger --budget or --for.",
+    };
+    let early_end = crate::shrink::Tester::is_spent(&runner).then_some(advice);
     confirm(
         suite,
         &super::suggest::check_names(suites),
-        &ShrunkFile {
-            out: &out,
-            before: &spec,
-            violation: &violation,
-            timeout,
-            taken,
-            is_cut_short,
-        },
+        &ShrunkFile { out: &out, before: &spec, violation: &violation, timeout, taken, early_end },
     )
 }
 
@@ -151,7 +150,8 @@ struct ShrunkFile<'a> {
     /// The number of runs and the duration, as text.
     taken: String,
     /// A limit has ended the search.
-    is_cut_short: bool,
+    /// What to do, if the search has stopped early.
+    early_end: Option<&'static str>,
 }
 
 fn describe_size(spec: &RunSpec) -> String {
@@ -198,11 +198,9 @@ fn confirm(suite: &Suite, checks: &[&str], written: &ShrunkFile<'_>) -> Result<u
     };
     let (before, after) = (describe_size(written.before), describe_size(&spec));
     show(format_args!("from  {before}\nto    {after}\nin    {}, to {name}\n\n", written.taken));
-    if written.is_cut_short {
-        show(
-            "The search stopped early, so the plan may not be minimal. Shrink the new file with a\n",
-        );
-        show("larger --budget, --for or --hang-after.\n\n");
+    if let Some(advice) = written.early_end {
+        show("The search stopped early, so the plan may not be minimal.\n");
+        show(format_args!("{advice}\n\n"));
     }
     let (job, again) = (Job::of(&spec.plan), RunCommands::new(&program(), &name.to_string()));
     show(format_args!(

@@ -188,9 +188,14 @@ impl Runner {
         violation.is_some_and(|it| Signature::has_same_cause(&self.violation, it))
     }
 
+    /// Whether so many runs have hung or crashed that the search ends.
+    pub(crate) fn has_lost_many_runs(&self) -> bool {
+        self.hung.load(Ordering::Relaxed) >= MOST_HUNG
+    }
+
     fn is_late(&self) -> bool {
         let late = self.options.time.is_some_and(|time| self.started.elapsed() >= time);
-        late || self.hung.load(Ordering::Relaxed) >= MOST_HUNG
+        late || self.has_lost_many_runs()
     }
 
     /// Runs a plan. Returns how it failed, and the cost in runs.
