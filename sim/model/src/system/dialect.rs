@@ -4,133 +4,97 @@
 
 use labrpc::sim::NodeSet;
 
-/// A legal way to differ. [`Difference::rule`] says what the checks demand instead.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
-pub enum Difference {
-    /// Voters change through a [joint](labrpc::Members::joint) configuration (§6).
-    JointConsensus,
-    /// A configuration takes effect when a server applies its entry, as in etcd.
-    MembersWhenApplied,
-    /// The log begins with entry 0. [`Recovered`](super::Recovered) leaves this entry out.
-    LogStartsAtZero,
-    /// Candidates with the same term are ordered by their ids, like the ballots of Paxos. The
-    /// system reports each pair of term and candidate as a term of its own.
-    CandidateInTerm,
-    /// The only voter leads before its own vote is durable.
-    SoleVoterLeadsAtOnce,
-    /// A server campaigns without a timeout when it becomes the only voter.
-    SoleVoterCampaignsAtOnce,
-    /// A leader that restarts continues to lead its term.
-    LeaderResumesTerm,
-    /// Each reply waits for the disk, while the server handles further messages.
-    RepliesWaitForDisk,
-    /// A transfer of leadership shares its timer with check quorum.
-    TransferRestartsTimer,
-    /// A follower whose log conflicts with a snapshot first drops all entries after its own commit
-    /// index.
-    TruncatesBeforeSnapshot,
-    /// Even without check quorum, a server that hears from a leader refuses its vote.
-    LeaseRefusesVotes,
-    /// Requests wait in a queue, for example while the server writes to its disk.
-    QueuedRequests,
-    /// A server that refuses a vote does not enter the term of the candidate.
-    RefusalKeepsTerm,
-    /// Without check quorum, a server grants pre-votes although it has a leader.
-    PreVoteIgnoresLeader,
-    /// A candidate requests votes while it still stores its own.
-    CampaignsBeforeOwnVote,
-    /// A leader uses a new configuration once it has stored the entry.
-    MembersWhenStored,
-    /// A leader that waits for its disk sends heartbeats, but does not check its quorum.
-    HeartbeatsDuringWrites,
-    /// A follower that rejects entries does not restart its election timer.
-    RejectionKeepsTimer,
-    /// A TimeoutNow request has no term. The system reports term 0 for it.
-    TimeoutNowWithoutTerm,
-    /// A server grants a pre-vote to its own leader, which must have stepped down to ask for one.
-    PreVoteForOwnLeader,
-    /// A server requests votes and answers heartbeats while it still stores its term.
-    AsksBeforeOwnTerm,
-}
+macro_rules! differences {
+    ($($(#[$doc:meta])+ $name:ident => $rule:literal,)+) => {
+        /// A legal way to differ. [`Difference::rule`] says what the checks demand instead.
+        #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+        #[non_exhaustive]
+        pub enum Difference { $($(#[$doc])+ $name,)+ }
 
-const DURABLE_TERM_RULE: &str = "A server's term is durable before it grants a vote, acknowledges \
-    an entry, sends as a leader, or asks for votes with an entry that is not durable. Its own vote \
-    is durable before that vote counts";
-
-impl Difference {
-    /// What the checks demand of a system with this difference.
-    pub fn rule(self) -> &'static str {
-        match self {
-            Difference::JointConsensus => {
-                "A change may add or drop a whole set of voters if it keeps another set, also before \
-                 the first commit of a term. Elections and commits need a quorum of each set"
-            }
-            Difference::MembersWhenApplied => {
-                "Elections and commits count by the last configuration that the server has \
-                 applied. A leader applies one change before it proposes the next"
-            }
-            Difference::LogStartsAtZero => "Entry 0 has term 0, and names the initial voters",
-            Difference::CandidateInTerm => {
-                "All rules for terms hold for the pairs of term and candidate"
-            }
-            Difference::SoleVoterLeadsAtOnce => {
-                "The vote of the only voter must be durable before it sends or commits anything"
-            }
-            Difference::SoleVoterCampaignsAtOnce => {
-                "A server that hears from its leader may campaign only if it is the only voter"
-            }
-            Difference::LeaderResumesTerm => {
-                "Index and term identify an entry once it is durable, or has reached another server"
-            }
-            Difference::RepliesWaitForDisk => {
-                "A pre-vote is judged when its request arrives. A vote or an acknowledged entry is \
-                 durable, unless a later term has durably replaced it"
-            }
-            Difference::TransferRestartsTimer => {
-                "The time within which a leader must hear a quorum starts again with a transfer"
-            }
-            Difference::TruncatesBeforeSnapshot => {
-                "A follower whose log conflicts with a snapshot may drop all after its commit \
-                 index, even if acknowledged, but no committed change of the voters"
-            }
-            Difference::LeaseRefusesVotes => {
-                "A majority must replace a faulty leader once it no longer hears that leader"
-            }
-            Difference::QueuedRequests => {
-                "A request counts for terms and timers once the server has answered it. Nothing \
-                 shows when a reply is handled, so only progress demands that its term is adopted"
-            }
-            Difference::RefusalKeepsTerm => {
-                "A server enters the term of each request, unless it refuses its vote"
-            }
-            Difference::PreVoteIgnoresLeader => {
-                "A server that hears from its leader must deny pre-votes if check quorum is on"
-            }
-            Difference::CampaignsBeforeOwnVote => {
-                "A candidate's term is durable before it requests votes, and its own vote before \
-                 that vote counts"
-            }
-            Difference::MembersWhenStored => {
-                "The previous voters may commit the entries before a change. The only voter may \
-                 also commit the change itself"
-            }
-            Difference::HeartbeatsDuringWrites => {
-                "A leader without a quorum must step down as soon as its log is durable"
-            }
-            Difference::RejectionKeepsTimer => {
-                "A server has heard from its leader when it has accepted entries or a heartbeat"
-            }
-            Difference::TimeoutNowWithoutTerm => {
-                "Each TimeoutNow request permits one campaign against a leader, in any term, \
-                 until the server accepts entries that were sent later"
-            }
-            Difference::AsksBeforeOwnTerm => DURABLE_TERM_RULE,
-            Difference::PreVoteForOwnLeader => {
-                "A server that hears from its leader must deny the pre-votes of all other servers"
+        impl Difference {
+            /// What the checks demand of a system with this difference.
+            pub fn rule(self) -> &'static str {
+                match self { $(Difference::$name => $rule,)+ }
             }
         }
-    }
+    };
+}
+
+differences! {
+    /// Voters change through a [joint](labrpc::Members::joint) configuration (§6).
+    JointConsensus => "A change may add or drop a whole set of voters if it keeps another set, \
+        also before the first commit of a term. Elections and commits need a quorum of each set",
+    /// A configuration takes effect when a server applies its entry, as in etcd.
+    MembersWhenApplied => "Elections and commits count by the last configuration that the server \
+        has applied. A leader applies one change before it proposes the next",
+    /// The log begins with entry 0. [`Recovered`](super::Recovered) leaves this entry out.
+    LogStartsAtZero => "Entry 0 has term 0, and names the initial voters",
+    /// Candidates with the same term are ordered by their ids, like the ballots of Paxos. The
+    /// system reports each pair of term and candidate as a term of its own.
+    CandidateInTerm => "All rules for terms hold for the pairs of term and candidate",
+    /// The only voter leads before its own vote is durable.
+    SoleVoterLeadsAtOnce => "The vote of the only voter must be durable before it sends or commits \
+        anything",
+    /// A server campaigns without a timeout when it becomes the only voter.
+    SoleVoterCampaignsAtOnce => "A server that hears from its leader may campaign only if it is \
+        the only voter",
+    /// A leader that restarts continues to lead its term.
+    LeaderResumesTerm => "Index and term identify an entry once it is durable, or has reached \
+        another server",
+    /// Each reply waits for the disk, while the server handles further messages.
+    RepliesWaitForDisk => "A pre-vote is judged when its request arrives. A vote or an \
+        acknowledged entry is durable, unless a later term has durably replaced it",
+    /// A transfer of leadership shares its timer with check quorum.
+    TransferRestartsTimer => "The time within which a leader must hear a quorum starts again with \
+        a transfer",
+    /// A follower whose log conflicts with a snapshot first drops all entries after its own commit
+    /// index.
+    TruncatesBeforeSnapshot => "A follower whose log conflicts with a snapshot may drop all after \
+        its commit index, even if acknowledged, but no committed change of the voters",
+    /// Even without check quorum, a server that hears from a leader refuses its vote.
+    LeaseRefusesVotes => "A majority must replace a faulty leader once it no longer hears that \
+        leader",
+    /// Requests wait in a queue, for example while the server writes to its disk.
+    QueuedRequests => "A request counts for terms and timers once the server has answered it. \
+        Nothing shows when a reply is handled, so only progress demands that its term is adopted",
+    /// A server that refuses a vote does not enter the term of the candidate.
+    RefusalKeepsTerm => "A server enters the term of each request, unless it refuses its vote",
+    /// Without check quorum, a server grants pre-votes although it has a leader.
+    PreVoteIgnoresLeader => "A server that hears from its leader must deny pre-votes if check \
+        quorum is on",
+    /// A candidate requests votes while it still stores its own.
+    CampaignsBeforeOwnVote => "A candidate's term is durable before it requests votes, and its own \
+        vote before that vote counts",
+    /// A leader uses a new configuration once it has stored the entry.
+    MembersWhenStored => "The previous voters may commit the entries before a change. The only \
+        voter may also commit the change itself",
+    /// A leader that waits for its disk sends heartbeats, but does not check its quorum.
+    HeartbeatsDuringWrites => "A leader without a quorum must step down as soon as its log is \
+        durable",
+    /// A follower that rejects entries does not restart its election timer.
+    RejectionKeepsTimer => "A server has heard from its leader when it has accepted entries or a \
+        heartbeat",
+    /// A TimeoutNow request has no term. The system reports term 0 for it.
+    TimeoutNowWithoutTerm => "Each TimeoutNow request permits one campaign against a leader, in \
+        any term, until the server accepts entries that were sent later",
+    /// A server grants a pre-vote to its own leader, which must have stepped down to ask for one.
+    PreVoteForOwnLeader => "A server that hears from its leader must deny the pre-votes of all \
+        other servers",
+    /// A server requests votes and answers heartbeats while it still stores its term.
+    AsksBeforeOwnTerm => "A server's term is durable before it grants a vote, acknowledges an \
+        entry, sends as a leader, or asks for votes with an entry that is not durable. Its own \
+        vote is durable before that vote counts",
+    /// A leader announces a transfer to all voters, which then no longer protect it.
+    TransferEndsLeases => "A server that hears from its leader must deny pre-votes, until this \
+        leader announces a transfer",
+    /// A leader never gives up a transfer. It stops its heartbeats, so that an election follows.
+    TransferIsFinal => "A leader that has begun a transfer appends no further entry in its term",
+    /// A leader adopts a commit index of an earlier term, for example from a late request.
+    LeaderAdoptsCommit => "A leader commits up to an entry of an earlier term only if that entry \
+        is committed, or if a quorum has it and each log that ends in a later term has it",
+    /// A change of several voters skips the joint configuration where that is safe.
+    OverlappingChanges => "A change may replace several voters if each majority of the old voters \
+        overlaps each majority of the new ones",
 }
 
 /// What a quorum decides.

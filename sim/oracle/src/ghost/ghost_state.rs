@@ -74,6 +74,8 @@ pub struct GhostServer {
     pub(crate) campaigns: u16,
     /// The latest snapshot that it has acknowledged, and how often it has.
     pub(crate) installs: (Index, u32),
+    /// How many requests of leaders it has refused since it last acknowledged an entry.
+    pub(crate) refusals: u32,
     /// The rate of its clock relative to virtual time, in parts per million.
     pub clock_rate: u32,
     /// The term and the last entry on its disk before the plan removed or damaged data. After
@@ -170,6 +172,7 @@ impl GhostState {
             steady_since: Time::ZERO,
             campaigns: u16::MAX,
             installs: (Index(0), 0),
+            refusals: 0,
             clock_rate: 1_000_000,
             before_loss: (Term(0), Index(0)),
         };
@@ -362,10 +365,15 @@ impl GhostState {
             Fact::Durable { node, change } => self.learn_durable(node, change),
             Fact::Sent {
                 packet,
-                wire: Some(MessageSummary::AppendReply { term, match_index: Some(matched) }),
+                wire: Some(MessageSummary::AppendReply { term, match_index }),
             } => {
                 let server = self.server_mut(packet.from);
-                server.acked = server.acked.max((*term, *matched));
+                server.refusals = match match_index {
+                    None => server.refusals + 1,
+                    Some(Index(0)) => server.refusals,
+                    Some(_) => 0,
+                };
+                server.acked = match_index.map_or(server.acked, |it| server.acked.max((*term, it)));
             }
             Fact::Sent {
                 packet,

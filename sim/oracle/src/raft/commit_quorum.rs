@@ -3,7 +3,7 @@
 
 use crate::ghost::{CheckResult, Fact, GhostState, Invariant, LogView};
 use labrpc::sim::NodeSet;
-use labrpc::{Event, Index, NodeId, Role};
+use labrpc::{Event, Index, NodeId, Role, Term};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
 use sim_model::system::{Difference, QuorumFor};
 
@@ -75,7 +75,11 @@ fn committed(known: &GhostState, node: NodeId, index: Index) -> CheckResult {
             Ok(())
         };
     }
-    if item.term != memory.term {
+    let adopts = || known.dialect.has(Difference::LeaderAdoptsCommit);
+    if item.term != memory.term && adopts() && index <= known.commit_index() {
+        return Ok(());
+    }
+    if item.term != memory.term && (!adopts() || has_rival(known, index, item.term)) {
         return Err(format!(
             "{node} leads {} and advances its commit index to {index}, an entry of {}",
             memory.term, item.term
@@ -91,6 +95,14 @@ fn committed(known: &GhostState, node: NodeId, index: Index) -> CheckResult {
         return Ok(());
     }
     majority(known, node, "commits", index, copies)
+}
+
+/// Whether a log lacks this entry but ends in a later term, and so could replace it (Figure 8).
+fn has_rival(known: &GhostState, index: Index, term: Term) -> bool {
+    known.servers().any(|(_, server)| {
+        let log = server.memory.as_ref().map_or(&server.durable.log, |memory| &memory.log);
+        log.last_term() > term && log.term_at(index) != Some(term)
+    })
 }
 
 /// Checks the copies against the configuration that `node` uses.
@@ -119,7 +131,7 @@ mod tests {
     use super::*;
     use crate::ghost::testing::{Harness, appended};
     use bytes::Bytes;
-    use labrpc::{EntryPayload, Members, Term};
+    use labrpc::{EntryPayload, Members};
     use sim_model::system::DurableChange;
 
     fn commit(harness: &mut Harness<CommitQuorum>, index: u64) -> CheckResult {

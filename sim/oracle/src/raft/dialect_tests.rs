@@ -411,3 +411,84 @@ fn a_timeout_now_excuses_no_campaign_after_it_has_left_the_queue() {
     assert!(campaigns_again(false, 1), "the entries may have been ahead in the queue");
     assert!(campaigns_again(true, 0), "a heartbeat may bypass the queue");
 }
+
+#[test]
+fn only_a_transfer_of_the_own_term_ends_a_lease_and_only_if_declared() {
+    let grants = |differences: &[Difference], term| {
+        let mut it = cluster(3, DisruptiveServer::new(&Plan::default()), differences);
+        request(&mut it, heartbeat(1));
+        request(&mut it, MessageSummary::Other { term: Term(term) });
+        let yes = MessageSummary::VoteReply { term: Term(2), granted: true, pre: true };
+        it.send(2, 3, &yes).is_ok()
+    };
+    let declared = &[TransferEndsLeases];
+    assert!(grants(declared, 1) && !grants(declared, 0) && !grants(&[], 1));
+}
+
+#[test]
+fn several_voters_change_at_once_only_if_all_majorities_overlap() {
+    let changes = |differences: &[Difference], voters: &[u32], has_committed: bool| {
+        let mut it = cluster(4, MembershipChange, differences);
+        it.lead(1, 1).unwrap();
+        it.emit(1, appended(1, 1, "a")).unwrap();
+        has_committed.then(|| commit(&mut it, 1).unwrap());
+        change(&mut it, 1, 2, &[voters]).is_ok()
+    };
+    let declared = &[OverlappingChanges];
+    assert!(changes(declared, &[1, 2], true) && !changes(&[], &[1, 2], true));
+    assert!(!changes(declared, &[1], true) && !changes(declared, &[1, 2], false));
+}
+
+#[test]
+fn a_final_transfer_has_no_deadline_but_ends_the_log() {
+    for (differences, may_last) in [(&[TransferIsFinal][..], true), (&[], false)] {
+        let check = super::transfer_ends::TransferEnds::new(&Plan::default());
+        let mut it = cluster(2, check, differences);
+        it.emit(1, Event::Transfer { to: node(2) }).unwrap();
+        it.now += Duration::from_secs(2);
+        assert_eq!(it.send(1, 2, &heartbeat(1)).is_ok(), may_last);
+        it.emit(1, appended(1, 1, "a")).unwrap();
+        assert!(it.send(1, 2, &heartbeat(1)).is_err());
+    }
+}
+
+#[test]
+fn a_leader_adopts_a_commit_only_if_no_log_can_replace_the_entry() {
+    let adopts = |differences: &[Difference], copies: u32, has_rival: bool| {
+        let mut it = cluster(3, CommitQuorum, differences);
+        (1..=copies).for_each(|n| change(&mut it, n, 1, &[&[1, 2, 3]]).unwrap());
+        has_rival.then(|| it.emit(3, appended(1, 2, "other")).unwrap());
+        it.enter_term(1, 3, Some(1));
+        it.lead(1, 3).unwrap();
+        commit(&mut it, 1).is_ok()
+    };
+    let declared = &[LeaderAdoptsCommit];
+    assert!(adopts(declared, 2, false) && !adopts(&[], 2, false));
+    assert!(!adopts(declared, 1, false) && !adopts(declared, 2, true));
+}
+
+fn stalemate_of_two<I: Invariant>(it: &Harness<I>) -> String {
+    super::stalemate::describe_stalemate(&it.known, &|_| NodeSet::from_iter([node(1), node(2)]))
+}
+
+#[test]
+fn a_stalemate_names_a_follower_that_keeps_refusing() {
+    let mut it = cluster(2, MembershipChange, &[]);
+    it.lead(1, 1).unwrap();
+    (1..=2).for_each(|n| it.emit(n, appended(1, 1, "a")).unwrap());
+    let refusal = MessageSummary::AppendReply { term: Term(1), match_index: None };
+    (0..20).for_each(|_| reply(&mut it, refusal).unwrap());
+    assert!(stalemate_of_two(&it).starts_with("; S2 refuses each request"));
+    reply(&mut it, ACK).unwrap();
+    assert!(!stalemate_of_two(&it).contains("refuses"));
+}
+
+#[test]
+fn a_stalemate_names_a_term_that_the_next_campaign_cannot_reach() {
+    let mut it = cluster(2, MembershipChange, &[]);
+    it.emit(1, appended(1, 1, "a")).unwrap();
+    for (term, is_named) in [(2, false), (3, true)] {
+        it.enter_term(2, term, None);
+        assert_eq!(stalemate_of_two(&it).contains("whose term is ahead"), is_named);
+    }
+}

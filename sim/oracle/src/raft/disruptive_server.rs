@@ -102,10 +102,10 @@ impl DisruptiveServer {
             let since = asked.entry((packet.from, *term)).or_insert(Some(known.stamp.at));
             *since = since.filter(|_| must_deny);
         }
-        let Some(memory) = known.memory(to) else { return };
+        // A server that still boots has no memory, but may obey a TimeoutNow request afterwards.
         match wire {
             MessageSummary::Append { term, .. } | MessageSummary::Install { term, .. }
-                if *term >= memory.term =>
+                if known.memory(to).is_some_and(|memory| *term >= memory.term) =>
             {
                 let (now, contact) =
                     (known.stamp.at, self.servers.slot(to).get_or_insert_default());
@@ -144,7 +144,9 @@ impl DisruptiveServer {
         let was_free = asked.is_some_and(|it| it.is_none_or(|at| !known.is_steady_since(from, at)));
         let is_for_leader = known.dialect.has(Difference::PreVoteForOwnLeader)
             && known.leaders.get(&memory.term) == Some(&to);
-        if was_free || is_for_leader {
+        let is_released = known.dialect.has(Difference::TransferEndsLeases)
+            && self.servers.get(&from).is_some_and(|it| it.asked_in == Some(memory.term));
+        if was_free || is_for_leader || is_released {
             return Ok(());
         }
         self.check(known, from, memory.term, "grants a pre-vote")
@@ -281,6 +283,17 @@ mod tests {
             let result = starts(&mut harness, Role::Candidate, 2);
             assert_eq!(result.is_ok(), is_fine, "leaders of the terms {terms:?} have asked");
         }
+    }
+
+    #[test]
+    fn a_request_to_campaign_may_arrive_during_a_boot() {
+        let mut harness = follower(50);
+        harness.observe(&Fact::Crashed { node: node(2) }).unwrap();
+        deliver(&mut harness, &MessageSummary::Other { term: Term(1) });
+        harness.boot(2);
+        deliver(&mut harness, &heartbeat(1));
+        harness.now += 2 * HANDLED_WITHIN;
+        assert_eq!(starts(&mut harness, Role::Candidate, 2), Ok(()));
     }
 
     #[test]

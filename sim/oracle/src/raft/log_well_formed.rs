@@ -86,6 +86,7 @@ impl Invariant for LogWellFormed {
             // before the snapshot.
             Fact::Durable { node, change: DurableChange::Snapshot { index, term, .. } } => {
                 within_term(known, *node, *index, *term)
+                    .map_err(|why| why + "; that entry ends a snapshot")
             }
             Fact::Emitted {
                 node,

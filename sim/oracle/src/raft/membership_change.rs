@@ -85,7 +85,8 @@ impl Invariant for MembershipChange {
         }
         let (before, after) = (before.voters(), after.voters());
         let differ = before.minus(after).or(after.minus(before));
-        if differ.len() > 1 {
+        let overlap = (before.len() / 2 + 1) + (after.len() / 2 + 1) > before.or(after).len();
+        if differ.len() > 1 && !(overlap && known.dialect.has(Difference::OverlappingChanges)) {
             return Err(format!(
                 "{node} changes the configuration at {index} by more than one voter: {differ}"
             ));
@@ -104,9 +105,10 @@ pub fn check_members_in_use(known: &GhostState, node: NodeId, members: &Members)
     if is_spare || (used == due && used_sets.sets == due_sets.sets) {
         return Ok(());
     }
+    let cause = if used.members.is_empty() { "; it has forgotten all members" } else { "" };
     Err(format!(
         "{node} uses the voters {used_sets} and members {}, but its log and snapshot have the \
-         voters {due_sets} and members {}",
+         voters {due_sets} and members {}{cause}",
         used.members, due.members
     ))
 }

@@ -21,7 +21,7 @@
 
 use super::stalemate::removed_leader;
 use crate::ghost::{CheckResult, Fact, GhostState, Invariant};
-use labrpc::Event;
+use labrpc::{Event, Index, Role};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
 
 pub(super) static INFO: CheckInfo = CheckInfo {
@@ -81,6 +81,7 @@ impl Invariant for ReadIndex {
             }
             Fact::ReadIndexReceived { index, floor, .. } if index < floor => {
                 let cause = known.servers().find_map(|(node, _)| removed_leader(known, node));
+                let cause = cause.or_else(|| replaced_leader(known, *floor));
                 Err(format!(
                     "a read is answered at {index}, but a service had applied {floor} before the \
                      read began{}",
@@ -95,11 +96,22 @@ impl Invariant for ReadIndex {
     }
 }
 
+/// Names a server that leads an old term, and does not know that this entry is committed.
+fn replaced_leader(known: &GhostState, missed: Index) -> Option<String> {
+    let (latest, successor) = known.leaders.last_key_value()?;
+    known.servers().find_map(|(node, server)| {
+        let memory = server.memory.as_ref().filter(|it| it.role == Role::Leader)?;
+        let clock = if server.clock_rate < 1_000_000 { ", whose clock is slow," } else { "" };
+        (memory.term < *latest && memory.commit < missed).then(|| {
+            format!("{node}{clock} still leads {} after the election of {successor}", memory.term)
+        })
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ghost::testing::Harness;
-    use labrpc::Index;
+    use crate::ghost::testing::{Harness, node};
     use std::time::Duration;
 
     #[test]
@@ -113,6 +125,19 @@ mod tests {
         assert_eq!(harness.observe(&read(5, 5, 5)), Ok(()));
         assert!(harness.observe(&read(4, 5, 5)).unwrap_err().contains("had applied #5"));
         assert!(harness.observe(&read(5, 5, 4)).unwrap_err().contains("only up to #4"));
+    }
+
+    #[test]
+    fn a_stale_read_names_a_replaced_leader_and_its_slow_clock() {
+        let mut harness = Harness::new(3, ReadIndex);
+        let read = Fact::ReadIndexReceived { index: Index(0), floor: Index(1), applied: Index(0) };
+        for (n, end) in [(1, "read began"), (2, "; S1 still leads T1 after the election of S2")] {
+            harness.enter_term(n, n.into(), Some(n));
+            harness.lead(n, n.into()).unwrap();
+            assert!(harness.observe(&read).unwrap_err().ends_with(end));
+        }
+        harness.observe(&Fact::TimersDisturbed { node: node(1), rate: Some(100_000) }).unwrap();
+        assert!(harness.observe(&read).unwrap_err().contains("; S1, whose clock is slow, still"));
     }
 
     #[test]

@@ -4,7 +4,7 @@
 
 use crate::ghost::{GhostServer, GhostState, Memory};
 use labrpc::sim::NodeSet;
-use labrpc::{Index, NodeId, Role};
+use labrpc::{Index, NodeId, Role, Term};
 use sim_model::system::QuorumFor;
 
 /// The end of the message of a timeout: the shape of the stalemate, if it is a known one, and a
@@ -44,6 +44,13 @@ fn snapshot_loop(known: &GhostState, node: NodeId, snapshot: Index) -> Option<St
         .then(|| format!("{node} gets the same snapshot again and again, {log}"))
 }
 
+/// Says so if the follower keeps refusing requests, although its log is not too short.
+fn stubborn_follower(known: &GhostState, node: NodeId, commit: Index) -> Option<String> {
+    (known.memory(node)?.log.last() > commit && known.server(node).refusals >= 20).then(|| {
+        format!("{node} refuses each request, and has entries beyond its leader's commit index")
+    })
+}
+
 fn find_stalemate(known: &GhostState, reach: &dyn Fn(NodeId) -> NodeSet) -> Option<String> {
     let running = || known.servers().filter_map(|(node, it)| Some((node, it.memory.as_ref()?)));
     running().next()?;
@@ -58,9 +65,13 @@ fn find_stalemate(known: &GhostState, reach: &dyn Fn(NodeId) -> NodeSet) -> Opti
         {
             return Some(text);
         }
+        let others = members.minus(leader.into());
         let mut followers = running().filter(|(node, _)| members.contains(*node));
-        let (node, behind) =
-            followers.find(|(_, it)| it.term > memory.term || it.log.last() < memory.log.base)?;
+        let Some((node, behind)) =
+            followers.find(|(_, it)| it.term > memory.term || it.log.last() < memory.log.base)
+        else {
+            return others.iter().find_map(|it| stubborn_follower(known, it, memory.commit));
+        };
         return Some(if behind.term > memory.term {
             format!("{node} is in a later term than its leader")
         } else {
@@ -113,8 +124,14 @@ fn stalled_election(
     } else {
         format!("{candidates} could win an election, but does not lead now")
     };
-    match candidates.iter().any(|it| wins_with(it, &|voter| !is_unknown(it, voter))) {
-        true => shape,
-        false => shape + ", and each winner needs a voter that does not know it",
+    let needs = |is_obstacle: &dyn Fn(NodeId, NodeId) -> bool| {
+        !candidates.iter().any(|it| wins_with(it, &|voter| !is_obstacle(it, voter)))
+    };
+    if needs(&is_unknown) {
+        shape + ", and each winner needs a voter that does not know it"
+    } else if needs(&|node, voter| term(voter) > term(node).map(Term::next)) {
+        shape + ", and each winner needs a voter whose term is ahead"
+    } else {
+        shape
     }
 }

@@ -9,9 +9,10 @@
 
 use crate::ghost::ghost_state::HANDLED_WITHIN;
 use crate::ghost::{CheckResult, Fact, GhostState, Invariant, NodeMap};
-use labrpc::{Event, NodeId, Time};
+use labrpc::{Event, Index, NodeId, Time};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
 use sim_model::plan::Plan;
+use sim_model::system::Difference;
 use std::time::Duration;
 
 pub(super) static INFO: CheckInfo = CheckInfo {
@@ -30,8 +31,8 @@ pub(super) static INFO: CheckInfo = CheckInfo {
 pub struct TransferEnds {
     /// The longest election timeout.
     timeout: Duration,
-    /// The transfers in progress, by leader: the successor, and when the transfer started.
-    transfers: NodeMap<(NodeId, Time)>,
+    /// The transfers in progress, by leader: the successor, the start, and the last entry then.
+    transfers: NodeMap<(NodeId, Time, Index)>,
 }
 
 impl TransferEnds {
@@ -47,16 +48,28 @@ impl Invariant for TransferEnds {
 
     #[inline(always)]
     fn before(&mut self, known: &GhostState, fact: &Fact<'_>) -> CheckResult {
+        let last = |node| known.memory(node).map_or(Index(0), |memory| memory.log.last());
         match fact {
             Fact::Emitted { node, event: Event::Transfer { to } } => {
-                self.transfers.insert(*node, (*to, known.stamp.at));
+                self.transfers.insert(*node, (*to, known.stamp.at, last(*node)));
             }
             Fact::Emitted { node, event: Event::TransferFailed { .. } | Event::Role { .. } } => {
                 self.transfers.remove(node);
             }
             // Only a leader sends AppendEntries and InstallSnapshot, so the server still leads.
             Fact::Sent { packet, .. } => {
-                let Some((to, since)) = self.transfers.get(&packet.from) else { return Ok(()) };
+                let Some((to, since, end)) = self.transfers.get(&packet.from) else {
+                    return Ok(());
+                };
+                if known.dialect.has(Difference::TransferIsFinal) {
+                    return match packet.from {
+                        leader if last(leader) <= *end => Ok(()),
+                        leader => Err(format!(
+                            "{leader} appends {} after its transfer to {to}",
+                            end.next()
+                        )),
+                    };
+                }
                 let passed = known.min_elapsed(packet.from, *since);
                 if passed > self.timeout + HANDLED_WITHIN {
                     return Err(format!(
