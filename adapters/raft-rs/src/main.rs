@@ -3,7 +3,6 @@
 mod changes;
 mod driver;
 mod events;
-mod leases;
 mod server;
 mod settings;
 mod storage;
@@ -76,7 +75,9 @@ impl RaftLibrary for RaftRs {
     fn adapt_plan(&self, plan: &mut Plan) {
         // A new leader always appends an empty entry.
         plan.knobs.noop = true;
-        leases::restrict(plan);
+        if !plan.knobs.check_quorum || !sim_library::has_exact_clocks(plan) {
+            plan.unset(settings::LEASE_READS.name);
+        }
         // A follower refuses entries while it waits for a requested snapshot, so it is not healthy.
         if plan.scenario == "minority-swarm" {
             plan.unset(settings::REQUESTS.name);

@@ -5,6 +5,7 @@
 
 #![warn(missing_docs)]
 
+mod clocks;
 mod membership;
 mod on_node;
 #[cfg(feature = "tokio")]
@@ -13,6 +14,7 @@ mod service;
 mod store;
 mod system;
 
+pub use clocks::has_exact_clocks;
 pub use membership::{MemberChange, next_change};
 pub use on_node::booted;
 #[cfg(feature = "tokio")]

@@ -40,13 +40,19 @@ fn request_accepts_old_snapshot_and_loses_a_committed_entry() {
 
 #[test]
 fn request_blocks_follower_and_with_it_each_commit_of_two_voters() {
-    let applied = |requests: bool| {
+    let applied = |requests: bool, restarts: bool| {
         let mut cluster = ControlCluster::led_by_1(3, 0, |_| {});
         cluster.at(1).propose("first");
         cluster.deliver(1, 2, MsgAppend);
         cluster.take(2, 1, MsgAppendResponse);
         if requests {
             request_at_2(&mut cluster);
+        }
+        if restarts {
+            // Only the follower forgets the request.
+            cluster.at(1).node.store().wl().trigger_snap_unavailable();
+            cluster.deliver(2, 1, MsgAppendResponse);
+            cluster.at(2).crash_and_restart();
         }
         for (from, to) in [(1, 2), (2, 1)].repeat(100 * TIMEOUT) {
             cluster.at(from).node.tick();
@@ -63,6 +69,6 @@ fn request_blocks_follower_and_with_it_each_commit_of_two_voters() {
         assert!(cluster.at(1).leads());
         cluster.at(1).applied.clone()
     };
-    assert!(applied(true).is_empty());
-    assert_eq!(applied(false), [(2, "first".into())]);
+    assert!(applied(true, false).is_empty() && applied(true, true).is_empty());
+    assert_eq!(applied(false, false), [(2, "first".into())]);
 }

@@ -1,16 +1,14 @@
-//! Keeps reads under a lease out of the plans for which the library does not promise them.
+//! Tells the plans in which a library may rely on time from those in which it may not.
 
-use crate::settings::LEASE_READS;
-use sim::plan::{Action, Plan, Step};
+use sim_model::plan::{Action, Plan, Step};
 
-/// `ReadOnlyOption::LeaseBased` needs check quorum, and clocks that neither drift nor pause.
-pub(crate) fn restrict(plan: &mut Plan) {
+/// Whether no clock drifts or jumps, and no server pauses. Most libraries promise reads under a
+/// lease only then.
+pub fn has_exact_clocks(plan: &Plan) -> bool {
     let timed = plan.faults.iter().map(|it| &it.action);
     let triggered = plan.triggers.iter().flat_map(|it| &it.then).map(|it| &it.action);
     let is_disturbed = timed.chain(triggered).any(disturbs_time) || has_disturbance(&plan.script);
-    if is_disturbed || !plan.clocks.is_empty() || !plan.knobs.check_quorum {
-        plan.unset(LEASE_READS.name);
-    }
+    !is_disturbed && plan.clocks.is_empty()
 }
 
 fn has_disturbance(script: &[Step]) -> bool {
