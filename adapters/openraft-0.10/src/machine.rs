@@ -67,7 +67,10 @@ impl RaftStateMachine<TenTypes> for StreamedMachine {
             let entry = types::stored_entry(entry);
             self.parts.service.apply(entry.id, &entry.payload);
             if let Some(responder) = responder {
-                responder.send(());
+                responder.send(match entry.payload {
+                    labrpc::EntryPayload::Command(command) => Some(command),
+                    _ => None,
+                });
             }
         }
         Ok(())

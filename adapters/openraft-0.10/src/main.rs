@@ -60,6 +60,11 @@ impl RaftLibrary for OpenraftTen {
             .with(Difference::LeaseRefusesVotes, "`docs::protocol::replication::leader_lease`")
             .with(Difference::QueuedRequests, "`docs::internal::threading`")
             .with(Difference::RefusalKeepsTerm, "`Engine::handle_vote_req`")
+            .with(Difference::TransferEndsLeases, "`Raft::handle_transfer_leader`")
+            .with(Difference::TransferIsFinal, "`Engine::elect_if_due`")
+            .with(Difference::LeaderAdoptsCommit, "`IOState::calculate_local_committed`")
+            .with(Difference::RepliesWaitForDisk, "`Command::Respond`")
+            .with(Difference::OverlappingChanges, "`RaftMembership::supports_direct_transition_to`")
     }
 
     fn own_settings(&self) -> &'static [OwnSetting] {
@@ -82,8 +87,11 @@ impl RaftLibrary for OpenraftTen {
         (kind == wire::APPEND && direction == Direction::Request).then(|| wire::flaw(body))?
     }
 
-    /// A new leader always appends a blank entry.
     fn adapt_plan(&self, plan: &mut Plan) {
+        // A new leader always appends a blank entry.
         plan.knobs.noop = true;
+        if !sim_library::has_exact_clocks(plan) {
+            plan.unset(settings::LEASE_READS.name);
+        }
     }
 }

@@ -3,12 +3,10 @@
 use crate::machine::StreamedMachine;
 use crate::settings::HINTS;
 use crate::types::{TenTypes, position, term};
-use crate::wire::{
-    APPEND, AppendVerdict, PRE_VOTE, SNAPSHOT, TRANSFER, VOTE, VoteVerdict, WholeSnapshot,
-};
+use crate::wire::{APPEND, AppendVerdict, PRE_VOTE, SNAPSHOT, TRANSFER, VOTE, WholeSnapshot};
 use bytes::Bytes;
 use futures::future::{Either, select};
-use labrpc::{Event, Kind, NodeId, lock};
+use labrpc::{Event, Kind, NodeId};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{Backoff, RPCOption};
 use openraft::raft::{
@@ -55,7 +53,7 @@ impl PeerCaller {
         option: RPCOption,
     ) -> RpcOutcome<T> {
         let env = &self.parts.env;
-        match env.call(self.to, kind, body, env.now() + option.hard_ttl()).await {
+        match env.call(self.to, kind, body, env.now() + option.soft_ttl()).await {
             Ok(reply) => Ok(decoded::<Replied<T>>(&reply).0),
             Err(error) if BACKOFF.get(env) > 0 => Err(Unreachable::new(&error).into()),
             Err(error) => Err(NetworkError::new(&error).into()),
@@ -89,7 +87,7 @@ impl RaftNetworkV2<TenTypes> for PeerCaller {
         request: VoteRequest<TenTypes>,
         option: RPCOption,
     ) -> RpcOutcome<VoteResponse<TenTypes>> {
-        self.call::<VoteVerdict>(VOTE, encode(&request), option).await.map(|it| it.response)
+        self.call(VOTE, encode(&request), option).await
     }
 
     async fn pre_vote(
@@ -97,11 +95,7 @@ impl RaftNetworkV2<TenTypes> for PeerCaller {
         request: VoteRequest<TenTypes>,
         option: RPCOption,
     ) -> RpcOutcome<VoteResponse<TenTypes>> {
-        // After the deadline of a transfer, the leader campaigns, but keeps its role until then.
-        if let Some(to) = lock(&self.parts.notes).transfer.take() {
-            self.parts.env.emit(&Event::TransferFailed { to });
-        }
-        self.call::<VoteVerdict>(PRE_VOTE, encode(&request), option).await.map(|it| it.response)
+        self.call(PRE_VOTE, encode(&request), option).await
     }
 
     async fn full_snapshot(
@@ -130,7 +124,6 @@ impl RaftNetworkV2<TenTypes> for PeerCaller {
         // All voters get the request, so that they end their leases.
         let leads = self.parts.state() == (term(request.from_leader().leader_id), true);
         if leads && *request.to_node_id() == self.to.0 {
-            lock(&self.parts.notes).transfer = Some(self.to);
             self.parts.env.emit(&Event::Transfer { to: self.to });
         }
         self.call(TRANSFER, encode(&request), option).await
@@ -168,16 +161,12 @@ pub(crate) async fn answer(
     } else if kind == TRANSFER {
         let it: TransferLeaderRequest<TenTypes> = decoded(&body);
         let (term, seed) = (term(it.from_leader().leader_id), parts.env.now().nanos());
-        let released = lock(&parts.notes).released.max(Some(term));
-        lock(&parts.notes).released = released;
         let reply = Box::pin(seeded_select(seed, raft.handle_transfer_leader(it))).await;
         Some(encode(&(reply.ok()?, term, None::<()>)))
     } else {
         let it: VoteRequest<TenTypes> = decoded(&body);
         let asked = term(it.vote.leader_id);
         let reply = if kind == VOTE { raft.vote(it).await } else { raft.pre_vote(it).await };
-        let response = reply.ok()?;
-        let is_released = lock(&parts.notes).released == Some(term(response.vote.leader_id));
-        Some(encode(&(VoteVerdict { response, is_released }, asked, None::<()>)))
+        Some(encode(&(reply.ok()?, asked, None::<()>)))
     }
 }

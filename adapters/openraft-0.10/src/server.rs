@@ -4,13 +4,14 @@ use crate::events::shown;
 use crate::log::StoreLog;
 use crate::machine::StreamedMachine;
 use crate::network::{self, CallerFactory};
-use crate::settings;
+use crate::settings::{self, EAGER_CHANGES, LEASE_READS, RELAXED_READS};
 use crate::types::{self, OpaqueCommand, TenTypes, position};
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use labrpc::{EntryPayload, Members, Role, lock};
 use openraft::async_runtime::WatchReceiver;
+use openraft::raft::linearizable_read::LinearizerOption;
 use openraft::{ChangeMembers, EmptyNode, Raft, ReadPolicy};
 use openraft_shared::ServerParts;
 use openraft_shared::settings::{RETAIN, TRIGGERS};
@@ -22,8 +23,6 @@ use std::time::Duration;
 pub(crate) async fn boot(env: Env, setup: PeerSetup) -> Result<Booted, String> {
     let config = Arc::new(settings::config(&env, &setup.knobs)?);
     let parts = ServerParts::open(env.clone(), setup).await?;
-    // The server listens only from now on. The checks overlook a transfer that arrives earlier.
-    while env.accept().now_or_never().is_some() {}
     let found = parts.store.image().clone();
     let (log, machine) = (StoreLog(parts.clone()), StreamedMachine::new(parts.clone()));
     if let Some((index, _)) = found.commit.filter(|commit| *commit > found.covered()) {
@@ -56,11 +55,11 @@ async fn store_first_members(parts: &ServerParts) {
     parts.store.sync().await;
 }
 
-/// Otherwise the library skips the joint configuration. That is safe, but `membership-change`
-/// permits it only for one voter.
-fn has_disjoint_majorities(old: &[NodeId], new: &[NodeId]) -> bool {
-    let all = old.len() + new.iter().filter(|it| !old.contains(it)).count();
-    (old.len() / 2 + 1) + (new.len() / 2 + 1) <= all
+/// Clerks get their answers from the state machine, so only this function sees the library's.
+async fn checked_write(raft: Raft<TenTypes, StreamedMachine>, command: Bytes) {
+    if let Ok(reply) = raft.client_write(OpaqueCommand(command.clone())).await {
+        assert!(reply.data == Some(command), "a write gets the result of another entry");
+    }
 }
 
 struct RaftUser {
@@ -109,21 +108,24 @@ impl RaftUser {
         let (stored, commit) = (&metrics.membership_config, lock(&self.parts.notes).commit);
         // A leader knows what is committed once it has applied an entry of its term.
         let applied = position(metrics.last_applied);
-        if applied.1 != self.state().0 || *stored.log_id() > metrics.last_applied {
-            return None;
-        }
+        let is_settled = applied.1 == self.state().0 && *stored.log_id() <= metrics.last_applied;
         let current = metrics.replication?.into_iter().filter(|it| position(it.1).0 >= commit);
         let current = current.map(|(id, _)| NodeId(id)).collect();
         let members = types::members(stored.membership());
-        next_change(&members, wanted, current, has_disjoint_majorities(&members.voters, wanted))
+        let change = next_change(&members, wanted, current, true)?;
+        let is_eager = EAGER_CHANGES.get(&self.parts.env) == 1 && change != MemberChange::Done;
+        (is_settled || is_eager).then_some(change)
     }
 }
 
 impl RaftPeer for RaftUser {
     fn start(&self, command: Bytes) -> BoxFuture<'_, Option<LogId>> {
-        Box::pin(
-            self.parts.propose(command.clone(), self.raft.client_write(OpaqueCommand(command))),
-        )
+        Box::pin(async move {
+            let write = checked_write(self.raft.clone(), command.clone()).shared();
+            let place = self.parts.propose(command, write.clone()).await?;
+            self.parts.env.spawn(write);
+            Some(place)
+        })
     }
 
     fn state(&self) -> (Term, bool) {
@@ -163,8 +165,16 @@ impl RaftPeer for RaftUser {
     fn read(&self) -> BoxFuture<'_, Option<Index>> {
         Box::pin(async move {
             let ServerParts { env, service, .. } = &*self.parts;
-            let read = self.raft.ensure_linearizable(ReadPolicy::ReadIndex);
-            seeded_select(env.now().nanos(), read).await.ok()?;
+            let policy = match LEASE_READS.get(env) {
+                0 => ReadPolicy::ReadIndex,
+                _ => ReadPolicy::LeaseRead,
+            };
+            let option = LinearizerOption::from(policy).with_relaxed(RELAXED_READS.get(env) == 1);
+            let read = async {
+                let barrier = self.raft.get_local_read_linearizer(option).await.ok()?;
+                barrier.await_ready(&self.raft).await.ok()
+            };
+            seeded_select(env.now().nanos(), read).await?;
             Some(service.applied())
         })
     }

@@ -17,6 +17,18 @@ const EARLY_BROADCAST: OwnSetting = OwnSetting::new(
     &[0, 0, 1],
     "`Config::broadcast_submitted_on_append`",
 );
+pub(crate) const LEASE_READS: OwnSetting = OwnSetting::new(
+    "openraft.lease_reads",
+    &[0, 0, 1, 2],
+    "1: `ReadPolicy::LeaseRead`, 2: with `enable_local_lease_read`; drawn only with exact clocks",
+);
+pub(crate) const RELAXED_READS: OwnSetting =
+    OwnSetting::new("openraft.relaxed_reads", &[0, 0, 1], "`Config::enable_relaxed_read`");
+pub(crate) const EAGER_CHANGES: OwnSetting = OwnSetting::new(
+    "openraft.eager_changes",
+    &[0, 0, 1],
+    "1: a new leader is asked to change members at once, and must refuse if that is unsafe",
+);
 
 pub(crate) const ALL: &[OwnSetting] = &[
     RETAINED,
@@ -32,6 +44,9 @@ pub(crate) const ALL: &[OwnSetting] = &[
     HINTS,
     RESTORE,
     EARLY_BROADCAST,
+    LEASE_READS,
+    RELAXED_READS,
+    EAGER_CHANGES,
 ];
 
 pub(crate) fn config(env: &Env, knobs: &Knobs) -> Result<Config, String> {
@@ -47,6 +62,8 @@ pub(crate) fn config(env: &Env, knobs: &Knobs) -> Result<Config, String> {
         enable_pre_vote: Some(knobs.pre_vote),
         enable_leader_restore: Some(RESTORE.get(env) == 1),
         broadcast_submitted_on_append: Some(EARLY_BROADCAST.get(env) == 1),
+        enable_local_lease_read: Some(LEASE_READS.get(env) == 2),
+        enable_relaxed_read: Some(RELAXED_READS.get(env) == 1),
         max_in_snapshot_log_to_keep: RETAINED.get(env),
         purge_batch_size: PURGE_BATCH.get(env),
         ..usual

@@ -13,7 +13,7 @@ use std::fmt;
 openraft::declare_raft_types!(
     pub(crate) TenTypes:
         D = OpaqueCommand,
-        R = (),
+        R = Option<Bytes>,
         NodeId = u32,
         Node = EmptyNode,
         AsyncRuntime = crate::runtime::EnvRuntime

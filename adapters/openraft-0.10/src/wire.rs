@@ -27,13 +27,6 @@ pub(crate) enum AppendVerdict {
     HigherVote(VoteOf<TenTypes>),
 }
 
-#[derive(Serialize, Deserialize)]
-pub(crate) struct VoteVerdict {
-    pub(crate) response: VoteResponse<TenTypes>,
-    /// The voter's leader has announced a transfer, and so has ended its lease.
-    pub(crate) is_released: bool,
-}
-
 pub(crate) fn kinds(class: MessageClass) -> &'static [Kind] {
     match class {
         MessageClass::VoteRequest | MessageClass::VoteReply => &[VOTE, PRE_VOTE],
@@ -84,13 +77,8 @@ fn reply(kind: Kind, body: &[u8]) -> Option<MessageSummary> {
         };
         Some(MessageSummary::AppendReply { term, match_index })
     } else if kind == VOTE || kind == PRE_VOTE {
-        let (VoteVerdict { response: it, is_released }, asked, _): Replied<_> =
-            decode(body).ok()?;
+        let (it, asked, _): Replied<VoteResponse<TenTypes>> = decode(body).ok()?;
         let granted = it.vote_granted;
-        // `disruptive-server` does not know that a leader can permit pre-votes.
-        if granted && is_released && kind == PRE_VOTE {
-            return None;
-        }
         let term = if granted && kind == PRE_VOTE { asked } else { term(it.vote.leader_id) };
         Some(MessageSummary::VoteReply { term, granted, pre: kind == PRE_VOTE })
     } else if kind == SNAPSHOT {

@@ -36,8 +36,19 @@ impl ServerParts {
     /// The caller syncs.
     pub fn append(&self, entries: impl Iterator<Item = StoredEntry>) {
         let (notes, mut records) = (&mut *lock(&self.notes), Vec::new());
+        let mut last = self.store.image().last().max(notes.purge).map(|id| id.0);
         for entry in entries {
             self.env.emit(&entry.appended());
+            // The checks ignore the entries that a snapshot covers, but the library may send them.
+            if let Some(last) = last.replace(entry.id.0)
+                && entry.id.0 > last.next()
+                && self.has_snapshot_of(last.next())
+            {
+                panic!(
+                    "the library appends {} after the stale {last}, and leaves a hole",
+                    entry.id.0
+                );
+            }
             notes.members_are_due |= matches!(entry.payload, EntryPayload::Membership(_));
             if let EntryPayload::Command(command) = &entry.payload
                 && let Some(at) = notes.proposals.iter().position(|it| it.0 == command)

@@ -35,10 +35,6 @@ pub struct ServerNotes {
     pub open_requests: usize,
     /// A purge that waits for its snapshot.
     pub purge: Option<LogId>,
-    /// The transfer that this leader has begun, by its successor.
-    pub transfer: Option<NodeId>,
-    /// The latest term whose leader has announced a transfer to this server.
-    pub released: Option<Term>,
 }
 
 /// What the metrics of the library say at one moment.
@@ -81,7 +77,6 @@ impl ServerParts {
         let notes = &mut *lock(&self.notes);
         if notes.role.replace((role, term)) != Some((role, term)) {
             notes.matched.clear();
-            notes.transfer = None;
             self.env.emit(&Event::Role { role, term });
         }
     }

@@ -58,8 +58,11 @@ impl ServerParts {
     /// The library notices a finished snapshot only between bursts of proposals, and leaves back
     /// pressure to the application.
     fn is_overloaded(&self) -> bool {
-        let ServerParts { service, store, notes, .. } = self;
+        let ServerParts { service, store, notes, setup, .. } = self;
         let uncovered = service.applied().0.saturating_sub(store.image().covered().0.0);
-        uncovered > 10 && service.is_snapshot_due() && !lock(notes).proposals.is_empty()
+        let is_overdue =
+            setup.knobs.snapshot_every.is_some_and(|it| uncovered > 2 * u64::from(it) + 10);
+        let is_burst = !lock(notes).proposals.is_empty();
+        uncovered > 10 && service.is_snapshot_due() && (is_burst || is_overdue)
     }
 }
