@@ -58,6 +58,8 @@ fn each_plan_replays_and_a_hunt_is_deterministic() {
     for (seed, check) in [(45, "read-index"), (49, "read-index"), (56, "log-well-formed")] {
         let (_, said) = lab(&format!("replay straggler-swarm --seed {seed} --hang-after 900"));
         assert!(said.contains(&format!("VIOLATED  {check}")), "{said}");
+        let words = Vec::from_iter(said.split_whitespace()).join(" ");
+        assert_eq!(words.contains("whose clock is slow"), check == "read-index", "{said}");
     }
 }
 
