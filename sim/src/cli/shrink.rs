@@ -149,7 +149,6 @@ struct ShrunkFile<'a> {
     timeout: Duration,
     /// The number of runs and the duration, as text.
     taken: String,
-    /// A limit has ended the search.
     /// What to do, if the search has stopped early.
     early_end: Option<&'static str>,
 }

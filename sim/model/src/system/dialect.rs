@@ -88,7 +88,8 @@ differences! {
     TransferEndsLeases => "A server that hears from its leader must deny pre-votes, until this \
         leader announces a transfer",
     /// A leader never gives up a transfer. It stops its heartbeats, so that an election follows.
-    TransferIsFinal => "A leader that has begun a transfer appends no further entry in its term",
+    TransferIsFinal => "A leader that has begun a transfer appends no further entry in its term. \
+        Only progress demands that an election follows",
     /// A leader adopts a commit index of an earlier term, for example from a late request.
     LeaderAdoptsCommit => "A leader commits up to an entry of an earlier term only if that entry \
         is committed, or if a quorum has it and each log that ends in a later term has it",

@@ -99,9 +99,9 @@ fn committed(known: &GhostState, node: NodeId, index: Index) -> CheckResult {
 
 /// Whether a log lacks this entry but ends in a later term, and so could replace it (Figure 8).
 fn has_rival(known: &GhostState, index: Index, term: Term) -> bool {
+    let is_rival = |log: &LogView| log.last_term() > term && log.term_at(index) != Some(term);
     known.servers().any(|(_, server)| {
-        let log = server.memory.as_ref().map_or(&server.durable.log, |memory| &memory.log);
-        log.last_term() > term && log.term_at(index) != Some(term)
+        is_rival(&server.durable.log) || server.memory.as_ref().is_some_and(|it| is_rival(&it.log))
     })
 }
 

@@ -449,6 +449,8 @@ fn a_final_transfer_has_no_deadline_but_ends_the_log() {
         assert_eq!(it.send(1, 2, &heartbeat(1)).is_ok(), may_last);
         it.emit(1, appended(1, 1, "a")).unwrap();
         assert!(it.send(1, 2, &heartbeat(1)).is_err());
+        it.emit(1, Event::Transfer { to: node(2) }).unwrap();
+        assert_eq!(it.send(1, 2, &heartbeat(1)).is_err(), may_last, "the first transfer counts");
     }
 }
 
@@ -487,7 +489,10 @@ fn a_stalemate_names_a_follower_that_keeps_refusing() {
 fn a_stalemate_names_a_term_that_the_next_campaign_cannot_reach() {
     let mut it = cluster(2, MembershipChange, &[]);
     it.emit(1, appended(1, 1, "a")).unwrap();
-    for (term, is_named) in [(2, false), (3, true)] {
+    let cases =
+        [(Role::Candidate, 2, false), (Role::Candidate, 3, true), (Role::PreCandidate, 3, false)];
+    for (role, term, is_named) in cases {
+        it.emit(1, Event::Role { role, term: Term(1) }).unwrap();
         it.enter_term(2, term, None);
         assert_eq!(stalemate_of_two(&it).contains("whose term is ahead"), is_named);
     }

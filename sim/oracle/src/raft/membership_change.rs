@@ -85,7 +85,8 @@ impl Invariant for MembershipChange {
         }
         let (before, after) = (before.voters(), after.voters());
         let differ = before.minus(after).or(after.minus(before));
-        let overlap = (before.len() / 2 + 1) + (after.len() / 2 + 1) > before.or(after).len();
+        let overlap = known.dialect.quorum().is_none()
+            && (before.len() / 2 + 1) + (after.len() / 2 + 1) > before.or(after).len();
         if differ.len() > 1 && !(overlap && known.dialect.has(Difference::OverlappingChanges)) {
             return Err(format!(
                 "{node} changes the configuration at {index} by more than one voter: {differ}"

@@ -127,9 +127,11 @@ fn stalled_election(
     let needs = |is_obstacle: &dyn Fn(NodeId, NodeId) -> bool| {
         !candidates.iter().any(|it| wins_with(it, &|voter| !is_obstacle(it, voter)))
     };
+    // A server that only asks for pre-votes stays behind for another reason.
+    let campaigns = |node| known.memory(node).is_some_and(|it| it.role == Role::Candidate);
     if needs(&is_unknown) {
         shape + ", and each winner needs a voter that does not know it"
-    } else if needs(&|node, voter| term(voter) > term(node).map(Term::next)) {
+    } else if needs(&|node, voter| campaigns(node) && term(voter) > term(node).map(Term::next)) {
         shape + ", and each winner needs a voter whose term is ahead"
     } else {
         shape

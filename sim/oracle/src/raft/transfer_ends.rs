@@ -46,12 +46,20 @@ impl Invariant for TransferEnds {
         &INFO
     }
 
+    fn lesson(&self, known: &GhostState, _: &Fact<'_>) -> Option<&'static str> {
+        known.dialect.has(Difference::TransferIsFinal).then_some(
+            "The successor needs the whole log to win. Find the call that appends an entry \
+             without a check for a transfer.",
+        )
+    }
+
     #[inline(always)]
     fn before(&mut self, known: &GhostState, fact: &Fact<'_>) -> CheckResult {
         let last = |node| known.memory(node).map_or(Index(0), |memory| memory.log.last());
         match fact {
             Fact::Emitted { node, event: Event::Transfer { to } } => {
-                self.transfers.insert(*node, (*to, known.stamp.at, last(*node)));
+                let end = self.transfers.get(node).map_or(last(*node), |(.., end)| *end);
+                self.transfers.insert(*node, (*to, known.stamp.at, end));
             }
             Fact::Emitted { node, event: Event::TransferFailed { .. } | Event::Role { .. } } => {
                 self.transfers.remove(node);
