@@ -14,6 +14,9 @@ use std::sync::Arc;
 /// term of its request, and with the last entry that a success covers.
 pub type Replied<T> = (T, Term, Option<Index>);
 
+/// While a disk stalls, clients repeat their proposals, and the library queues them all.
+const MOST_WAITING: usize = 32;
+
 impl ServerParts {
     /// Serves each request in a task of its own. `answer` gives the reply to another server.
     pub async fn accept<F>(
@@ -62,7 +65,8 @@ impl ServerParts {
         let uncovered = service.applied().0.saturating_sub(store.image().covered().0.0);
         let is_overdue =
             setup.knobs.snapshot_every.is_some_and(|it| uncovered > 2 * u64::from(it) + 10);
-        let is_burst = !lock(notes).proposals.is_empty();
-        uncovered > 10 && service.is_snapshot_due() && (is_burst || is_overdue)
+        let waiting = lock(notes).proposals.len();
+        waiting >= MOST_WAITING
+            || (uncovered > 10 && service.is_snapshot_due() && (waiting > 0 || is_overdue))
     }
 }
