@@ -28,7 +28,8 @@ fn replay<'a>(
     let mut purged = Index(0);
     for batch in batches {
         for record in decode(batch)? {
-            let DiskSummary { snapshot: (covered, _), last: (last, _), .. } = state.summary();
+            let DiskSummary { snapshot: stored @ (covered, _), last: (last, _), .. } =
+                state.summary();
             let change = match record {
                 LogRecord::Vote(term, vote, _) => DurableChange::HardState { term, vote },
                 LogRecord::Entry(StoredEntry { id: (index, term), payload, .. })
@@ -54,7 +55,11 @@ fn replay<'a>(
                 }
                 LogRecord::Commit(_) | LogRecord::Entry(_) | LogRecord::Truncate(_) => continue,
             };
+            // The same snapshot again leaves the log as it is, although the log lacks its entry.
+            let is_repeated = matches!(&change, DurableChange::Snapshot { index, term, .. } if (*index, *term) == stored);
+            let kept = if is_repeated { std::mem::take(&mut state.entries) } else { Vec::new() };
             state.apply(&change);
+            state.entries.extend(kept);
             changes.push(change);
         }
     }
@@ -107,4 +112,16 @@ impl DiskTracker for StoreTracker {
     fn expected(&self, disk: &DiskView<'_>) -> Result<DiskSummary, String> {
         recover(self.node, disk).map(|found| found.summary())
     }
+}
+
+#[test]
+fn a_repeated_snapshot_keeps_the_later_entries() {
+    let id = |index| (Index(index), labrpc::Term(1));
+    let (meta, state, extra) = Default::default();
+    let snapshot = LogRecord::Snapshot(super::StoredSnapshot { last: id(1), meta, state });
+    let entry = StoredEntry { id: id(2), payload: labrpc::EntryPayload::Noop, extra };
+    let batch = crate::encode(&vec![snapshot.clone(), LogRecord::Entry(entry), snapshot]);
+    let mut found = Recovered::default();
+    replay(&mut found, std::iter::once(&batch[..]), &mut Vec::new()).unwrap();
+    assert_eq!(found.summary().last, id(2));
 }
