@@ -61,3 +61,23 @@ func TestUnansweredOldTerm(t *testing.T) {
 	expect(t, "the leader", leader(false), "0")
 	expect(t, "the leader with pre-vote", leader(true), "4")
 }
+
+func TestRemovedLeaderCannotCampaign(t *testing.T) {
+	leader := func(hasLaterEntry bool) uint64 {
+		c := newCluster(1, 2).withPreVote(true)
+		first := c.elect(1, 2)
+		first.change("r1")
+		c.work(1)
+		c.deliver(2)
+		if hasLaterEntry {
+			must(0, first.Propose([]byte("a")))
+		}
+		c.work(1, 2)
+		// Server 2 gets neither the later entry nor the news that the change is committed.
+		c.settle(1)
+		first.restart()
+		return c.leaderWithin(100, 1, 2)
+	}
+	expect(t, "the leader", leader(true), "0")
+	expect(t, "the leader with equal logs", leader(false), "2")
+}
