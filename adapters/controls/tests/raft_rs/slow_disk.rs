@@ -43,6 +43,22 @@ fn sole_voter_unpersisted_panics_at_its_election_timeout() {
     assert_eq!(synced.run(2, &[2]), [2]);
 }
 
+#[test]
+fn sole_voter_unpersisted_panics_after_a_requested_snapshot_too() {
+    let elect = |is_disk_stalled| {
+        let mut cluster = ControlCluster::led_by_1(2, 0, |_| {});
+        cluster.at(1).propose_change(RemoveNode, 1);
+        cluster.settle(&[1, 2]);
+        cluster.at(2).node.request_snapshot().unwrap();
+        cluster.at(2).handle_readies();
+        cluster.at(2).is_disk_stalled = is_disk_stalled;
+        cluster.settle(&[1, 2]);
+        cluster.elect(2, &[2]);
+    };
+    assert_panics("raw_node.rs:497", "left == right", || elect(true));
+    elect(false);
+}
+
 fn with_unsynced_snapshot_at_3() -> ControlCluster {
     let mut cluster = ControlCluster::led_by_1(3, 0, |_| {});
     cluster.at(1).propose("a");
