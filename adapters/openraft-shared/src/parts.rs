@@ -77,6 +77,8 @@ impl ServerParts {
         let notes = &mut *lock(&self.notes);
         if notes.role.replace((role, term)) != Some((role, term)) {
             notes.matched.clear();
+            // Abandoned proposals may never reach the log, and must not block later ones.
+            notes.proposals.retain(|(_, sender)| !sender.is_canceled());
             self.env.emit(&Event::Role { role, term });
         }
     }
