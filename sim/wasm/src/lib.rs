@@ -5,8 +5,8 @@
 //! messages and, for a server, byte streams. This package knows the meaning of neither.
 //! `docs/reference/wasi.md` has the limits.
 //!
-//! * Before a run: `go` builds a module, with probes or without, `module` compiles it, and `cache`
-//!   keeps the result.
+//! * Before a run: `go` builds a module, with probes or without, `jumps` makes it faster, `module`
+//!   compiles it, and `cache` keeps the result.
 //! * In a run: `guest` executes one boot.
 
 #![warn(missing_docs)]
@@ -14,6 +14,7 @@
 mod cache;
 mod go;
 mod guest;
+mod jumps;
 mod module;
 
 /// For the packages of shardlab. These items may change in any release.

@@ -5,6 +5,7 @@ use crate::go::GoBuild;
 use crate::guest::{
     self, GuestEnd, GuestFailure, GuestHost, GuestMachine, GuestProbes, GuestSetup,
 };
+use crate::jumps;
 use bytes::Bytes;
 use labrpc::Env;
 use sha2::{Digest, Sha256};
@@ -58,7 +59,10 @@ impl GuestModule {
                 let time = if is_large { "a minute or two" } else { "some seconds" };
                 userio::errln!("Compiling the module {hash}. That takes {time}, once.");
             }
-            engine.precompile_module(module).map_err(|why| {
+            let direct = jumps::with_direct_jumps(module);
+            engine.precompile_module(direct.as_deref().unwrap_or(module)).map_err(|why| {
+                // An error must have the offsets of the user's file.
+                let why = Module::validate(&engine, module).err().unwrap_or(why);
                 format!("the module is invalid: {}", why.root_cause()).replace('\n', " ")
             })
         })?;
@@ -130,7 +134,7 @@ fn engine() -> Result<Engine, String> {
 
 fn cached_file(engine: &Engine, hash: &str) -> Result<PathBuf, String> {
     let mut hasher = xxhash_rust::xxh3::Xxh3::new();
-    engine.precompile_compatibility_hash().hash(&mut hasher);
+    (engine.precompile_compatibility_hash(), jumps::REVISION).hash(&mut hasher);
     cache::path_of("modules", &format!("{hash}-{:016x}", hasher.finish()))
 }
 
