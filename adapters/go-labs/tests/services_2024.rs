@@ -10,15 +10,17 @@ static SUITES: LazyLock<Vec<Suite>> = LazyLock::new(|| fixture::services("go-202
 
 const MISTAKES: &[[&str; 4]] = &[
     ["retry-gets-current-value", "2-unreliable-net", "append-result", ""],
-    ["duplicates-checked-in-handler", "4b-leader-changes", "linearizability", ""],
-    ["reply-by-index", "4b-stale-leader", "linearizability", ""],
+    ["duplicates-checked-in-handler", "4b-retry-before-commit", "linearizability", ""],
+    ["reply-by-index", "4b-overwritten-requests", "linearizability", ""],
     ["writes-not-in-snapshot", "4c-restart-before-retry", "linearizability", ""],
     ["configurations-share-groups", "5a-join-leave", "config-sequence", "configuration 0 had"],
     ["balances-in-map-order", "5a-same-configurations", "config-sequence", "and now has"],
     ["balances-from-scratch", "5a-concurrent", "config-balance", "without need"],
     ["owner-checked-in-handler", "5b-append-behind-change", "linearizability", ""],
+    ["owner-checked-in-handler", "5b-append-behind-move", "linearizability", ""],
     ["writes-stay-behind", "5b-retry-at-new-owner", "linearizability", ""],
     ["transfer-repeated", "5b-unreliable", "linearizability", ""],
+    ["state-shares-command", "5b-concurrent", "data-race", "`s.Config.Groups` (go-2024/"],
     ["keeps-old-shards", "challenge-delete", "disk-size", ""],
     ["stops-during-changes", "challenge-unaffected", "availability", "S7 answers shardkv."],
 ];
@@ -31,7 +33,9 @@ fn the_solution_passes_each_scenario() {
 #[test]
 fn each_mistake_is_found_replayed_and_shrunk() {
     let planted = SUITES.iter().take(1).flat_map(|suite| suite.system.bugs());
-    assert!(SUITES.is_empty() || planted.map(|it| it.name).eq(MISTAKES.iter().map(|it| it[0])));
+    let mut listed = Vec::from_iter(MISTAKES.iter().map(|it| it[0]));
+    listed.dedup();
+    assert!(SUITES.is_empty() || planted.map(|it| it.name).eq(listed));
     fixture::expect_mistakes_found_replayed_and_shrunk(&SUITES, MISTAKES);
 }
 
@@ -49,5 +53,15 @@ fn a_plan_with_an_operation_that_this_design_lacks_is_refused() {
             SUITES.is_empty() || fixture::refusal(&SUITES, scenario, op).contains(cause),
             "{cause}"
         );
+    }
+}
+
+#[test]
+fn a_controller_that_moves_too_much_does_not_fail_the_store() {
+    for suite in SUITES.iter().filter(|it| it.name == "5B") {
+        let scenario = suite.scenario("5b-snapshot").unwrap();
+        let spec = suite.spec(scenario, 0, Some("balances-from-scratch"));
+        let report = sim::internal::run_spec(&suite.system, &spec, sim::runner::Record::Nothing);
+        assert_eq!(report.violation(), None);
     }
 }

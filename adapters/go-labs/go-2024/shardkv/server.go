@@ -78,7 +78,9 @@ func (s *State) adopt(next shardctrler.Config) {
 			s.Shards[shard].Phase = arriving
 		}
 	}
-	s.Config = next
+	if s.Config = next; replica.Bug == "state-shares-command" {
+		delete(s.Config.Groups, s.Gid)
+	}
 }
 
 func (s *State) transfer(it *Transfer) (isDone bool) {

@@ -2,7 +2,8 @@
 //!
 //! * In the `cluster` of a `run`, the `servers` have a process each, and the `clerks` share one.
 //! * `objects` calls the student's methods. `versioned` and `unversioned` wrap them for the tests.
-//! * `plans` keeps to what a year demands. `migration` has the tests of lab 5 until 2024.
+//! * `plans` keeps to what a year demands, and `targeted` adds scenarios. `migration` has the tests
+//!   of lab 5 until 2024.
 
 pub(crate) mod advice;
 mod clerks;
@@ -12,6 +13,7 @@ mod objects;
 mod plans;
 mod run;
 mod servers;
+mod targeted;
 mod unversioned;
 mod versioned;
 
@@ -46,9 +48,8 @@ impl GoServices {
     pub(crate) fn scenarios(&self) -> Vec<Scenario> {
         let all = self.tests.map_or(migration::scenarios as fn(&str) -> _, |it| it.scenarios);
         let design = self.part.checkout.design;
-        let own = (self.part.name, design) == ("4C", Design::Until2024);
         let all = all(self.part.name).into_iter().filter_map(|it| plans::for_design(it, design));
-        all.chain(own.then_some(plans::RESTART_BEFORE_RETRY)).collect()
+        all.chain(targeted::of_part(self.part.name, design).iter().copied()).collect()
     }
 
     fn origin_of(&self, scenario: &str) -> Option<Origin> {

@@ -8,8 +8,8 @@ use sim::plan::{Condition, KvOp, OnTimeout, Op, Step};
 use sim::prelude::*;
 use sim::scenario::Origin;
 use std::time::Duration;
-use tester::internal::{CounterOp, ReplicatedKvOp, ShardOp, SingleKvOp, StoredSizes, millis_in};
-use tester::workload::{KeyOp, black_box_plan, client_with, custom};
+use tester::internal::{CounterOp, ReplicatedKvOp, ShardOp, SingleKvOp, StoredSizes};
+use tester::workload::{KeyOp, custom};
 
 /// They set the timeouts of Raft, demand pauses of a clerk, or bypass the controller.
 const ONLY_IN_RUST: [&str; 3] = ["4a-leader-returns", "4b-no-leader", "5a-repeated-steps"];
@@ -27,25 +27,7 @@ const WITHOUT_VERSIONS: [[&str; 2]; 5] = [
 ];
 
 /// The course allows a test two minutes. The limit of an operation comes first, and says more.
-const TEST_LIMIT: SimDuration = SimDuration::secs(130);
-
-/// Only where a snapshot must keep the last request of each clerk.
-pub(super) const RESTART_BEFORE_RETRY: Scenario = Scenario::extended(
-    "4c-restart-before-retry",
-    "Replies are lost, and all servers restart from snapshots; no append may be repeated.",
-    |builder| {
-        let mut plan = black_box_plan(builder, 3);
-        (plan.knobs.snapshot_bytes, plan.net.drop_reply) = (Some(1), 300_000);
-        plan.final_phase.within = TEST_LIMIT;
-        let appends = |key: &str| client_with(vec![KeyOp::Update(key.into()); 40]);
-        plan.clients = ["a", "b", "c", "d"].map(appends).into();
-        for _ in 0..5 {
-            plan.wait_leader(Selector::All).sleep(millis_in(&mut builder.rng, 200..=500));
-            plan.power_off(Selector::All).restart(Selector::All);
-        }
-        plan
-    },
-);
+pub(super) const TEST_LIMIT: SimDuration = SimDuration::secs(130);
 
 /// Whether clients must get answers while a leader may be cut off. The course keeps them away from
 /// such a leader, whose handlers may wait until it is connected again.

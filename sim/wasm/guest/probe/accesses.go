@@ -60,10 +60,13 @@ func accessElements[E any](elements []E, site Site, writes bool) {
 // Of a longer slice, an encoder seems to read only this many elements at each end.
 const encodedElements = 4
 
+// Of a map, it seems to read this many values. That is enough for a map of shards.
+const encodedValues = 16
+
 // Encoding reads what gob reads of a value.
 func Encoding(value reflect.Value, site Site) {
 	if site != 0 {
-		encode(value, site, 6)
+		encode(value, site, 12)
 	}
 }
 
@@ -76,10 +79,16 @@ func encode(value reflect.Value, site Site, depth int) {
 		return
 	}
 	switch kind {
-	case reflect.Pointer:
+	case reflect.Pointer, reflect.Interface:
 		encode(value.Elem(), site, depth-1)
 	case reflect.Map:
 		access(value.UnsafePointer(), 1, site, false)
+		if isPlain(value.Type().Elem()) {
+			return
+		}
+		for i, pair := 0, value.MapRange(); i < encodedValues && pair.Next(); i++ {
+			encode(pair.Value(), site, depth-1)
+		}
 	case reflect.Struct:
 		for i := 0; i < value.NumField(); i++ {
 			if field := value.Field(i); field.CanInterface() {

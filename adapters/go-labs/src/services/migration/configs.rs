@@ -23,7 +23,8 @@ pub(super) const CONFIG_BALANCE: &CheckInfo = &CheckInfo::external(
     "the course until 2024, the controller",
     "Compute the share of each group first, and give the larger shares to the groups that have \
      most. Then move only the surplus. There can be more groups than shards. If the leader has \
-     changed between the two configurations, the replicas may differ: do not range over a map.",
+     changed between the two configurations, the replicas may differ: do not range over a map. \
+     The text of the lab demands the fewest moves, even where its tests miss a needless one.",
 );
 
 pub(super) type Gid = u32;
@@ -80,6 +81,8 @@ pub(super) struct QueryStart {
 
 #[derive(Default)]
 pub(super) struct ConfigLedger {
+    /// The tests of the store set this. A needless move does it no harm, and would end their runs.
+    allows_needless_moves: bool,
     seen: BTreeMap<u64, ShardAssignment>,
     /// How often a join or a leave of each gid has begun or returned. They take turns.
     steps: BTreeMap<Gid, u32>,
@@ -95,6 +98,10 @@ fn is_member_after(steps: Option<&u32>) -> Option<bool> {
 }
 
 impl ConfigLedger {
+    pub(super) fn of_part(part: &str) -> ConfigLedger {
+        ConfigLedger { allows_needless_moves: part != "5A", ..ConfigLedger::default() }
+    }
+
     pub(super) fn is_member(&self, gid: Gid) -> Option<bool> {
         is_member_after(self.steps.get(&gid))
     }
@@ -187,7 +194,8 @@ impl ConfigLedger {
         } else if !new.is_balanced() {
             (CONFIG_BALANCE, "is not balanced".into())
         } else {
-            let shard = moved.into_iter().find(is_needless).filter(|_| old.is_balanced())?;
+            let is_checked = old.is_balanced() && !self.allows_needless_moves;
+            let shard = moved.into_iter().find(is_needless).filter(|_| is_checked)?;
             (CONFIG_BALANCE, format!("moves shard {shard} without need"))
         };
         Some((

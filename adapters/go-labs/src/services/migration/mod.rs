@@ -88,7 +88,8 @@ pub(super) fn check_plan(part: &str, plan: &Plan) -> Result<(), String> {
 
 pub(super) fn begin(cluster: Arc<GoCluster>) -> Arc<dyn BlackBoxRun> {
     let go = cluster.run.clone();
-    Arc::new(MigrationRun { cluster, go, ledger: Mutex::default(), is_initialized: false.into() })
+    let ledger = ConfigLedger::of_part(go.part.name).into();
+    Arc::new(MigrationRun { cluster, go, ledger, is_initialized: false.into() })
 }
 
 struct MigrationRun {

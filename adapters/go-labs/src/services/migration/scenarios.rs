@@ -90,6 +90,11 @@ const STORE: &[Scenario] = &[
         append_behind_change,
     ),
     Scenario::extended(
+        "5b-append-behind-move",
+        "Appends are committed after their shards have left; the old owner must refuse them.",
+        append_behind_move,
+    ),
+    Scenario::extended(
         "5b-back-and-forth",
         "Shards move back and forth while a group is down; it must take each step in turn.",
         back_and_forth,
@@ -365,6 +370,23 @@ fn append_behind_change(builder: &mut PlanBuilder) -> Plan {
         script.plan.invoke(client, custom(&Key(KeyOp::Update(key))));
     }
     script.plan.sleep(SimDuration::millis(20)).release("commits").sleep(SECOND);
+    script.plan
+}
+
+/// For a group that copies a shard only some time after the new configuration.
+fn append_behind_move(builder: &mut PlanBuilder) -> Plan {
+    let mut script = MigrationScript::new(builder, 3, None);
+    script.run([QueryAll]);
+    let writers = script.add_writers(&[0, 3, 6, 9]);
+    script.plan.hold("change", MessageClass::AppendReply, Group(2), Group(2));
+    script.run([Join(vec![3])]).sleep(SimDuration::millis(250)).remove_rule("change");
+    script.plan.hold("appends", MessageClass::AppendReply, Group(2), Group(2));
+    for (client, key) in writers {
+        script.plan.invoke(client, custom(&Key(KeyOp::Update(key))));
+    }
+    script.plan.sleep(SimDuration::millis(10)).act(Action::Release("change".into()));
+    // Longer than the usual poll, and shorter than the usual timeout of a handler.
+    script.plan.sleep(millis_in(&mut builder.rng, 120..=170)).release("appends").sleep(SECOND);
     script.plan
 }
 
