@@ -4,11 +4,13 @@ use crate::files::read;
 use sim::internal::LockPlace;
 use sim_wasm::GoBuild;
 use sim_wasm::internal::{ProbeSetup, ProbedModule};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 pub(crate) struct CheckoutBuild {
     pub(crate) go: GoBuild,
     pub(crate) probes: ProbeSetup,
+    /// The files that only `go test` compiles.
+    pub(crate) tests: Vec<PathBuf>,
     /// Its name.
     pub(crate) module: String,
 }
@@ -37,7 +39,7 @@ impl CheckoutBuild {
         let version = manifest.lines().find(is_version).unwrap_or_default();
         let basic = format!("module {}\n{version}\n", self.module);
         self.go.overlay.insert("go.mod".into(), Some(basic));
-        self.go.run_with_probes(&self.probes).or_else(|why| {
+        self.for_any_system().or_else(|why| {
             if !["module", "go.mod", "is not in "].iter().any(|lack| why.contains(lack)) {
                 return Err(self.with_hidden_name(why));
             }
@@ -56,7 +58,19 @@ impl CheckoutBuild {
                 ));
             }
             self.go.overlay.remove(Path::new("go.mod"));
-            self.go.run_with_probes(&self.probes)
+            self.for_any_system().map_err(|why| self.with_hidden_name(why))
+        })
+    }
+
+    /// Few checkouts need the calls and files of Linux, which cost a second build of Go's library.
+    fn for_any_system(&self) -> Result<ProbedModule, String> {
+        let needs_linux = ["undefined: syscall.", "build constraints exclude", "@v", "vendor/"];
+        self.go.run_with_probes(&self.probes).or_else(|why| {
+            if !needs_linux.iter().any(|it| why.contains(it)) || why.contains("vendor/modules.txt")
+            {
+                return Err(why);
+            }
+            self.go.clone().as_on_linux()?.run_with_probes(&self.probes)
         })
     }
 
@@ -71,10 +85,15 @@ impl CheckoutBuild {
         let Some(name) = after("no field or method ").or_else(|| after("undefined: ")) else {
             return why;
         };
-        let hidden = self.probes.untouched.iter().map(|file| self.go.directory.join(file));
+        let hidden = self
+            .probes
+            .untouched
+            .iter()
+            .chain(&self.tests)
+            .map(|file| self.go.directory.join(file));
         for (file, source) in hidden.filter_map(|file| Some((file.clone(), read(&file).ok()?))) {
             let file = file.display();
-            if source.lines().any(|line| declares(line, name)) {
+            if source.lines().any(|line| declares(line, name)) || is_in_group(&source, name) {
                 return format!("{why}; move `{name}` out of `{file}`, which is the tester's");
             }
             let is_field = |line: &str| line.split_whitespace().next() == Some(name);
@@ -93,6 +112,18 @@ fn declares(line: &str, name: &str) -> bool {
     let method = line.strip_prefix("func (").and_then(|it| it.split_once(") ")).map(|it| it.1);
     let other = ["const ", "func ", "type ", "var "].iter().find_map(|it| line.strip_prefix(it));
     method.or(other).is_some_and(|rest| rest.split([' ', '(']).next() == Some(name))
+}
+
+fn is_in_group(source: &str, name: &str) -> bool {
+    let groups = ["\nconst (", "\nvar ("].into_iter().flat_map(|it| source.split(it).skip(1));
+    let mut members = groups.flat_map(|it| it.lines().take_while(|it| !it.starts_with(')')));
+    members.any(|line| line.split_whitespace().next() == Some(name))
+}
+
+#[test]
+fn a_group_of_declarations_ends_with_its_parenthesis() {
+    let source = "package p\nconst (\n\tsize = 3\n)\nfunc f() {\n\tleader = 1\n}";
+    assert!(is_in_group(source, "size") && !is_in_group(source, "leader"));
 }
 
 #[test]

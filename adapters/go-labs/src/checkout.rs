@@ -1,6 +1,6 @@
 //! Finds the labs in a checkout of any year, and reads what runs need to know about them.
 
-use crate::files::{PERSISTER_FILES, go_files, read};
+use crate::files::{PERSISTER_FILES, go_files, read, test_files};
 use crate::go_text::compact;
 use crate::imports;
 use crate::labs::{Design, Package, RAFT};
@@ -26,6 +26,8 @@ pub(crate) struct GoCheckout {
     pub parts: BTreeMap<String, bool>,
     /// Whether the controller of 2025 keeps its configurations in the store of lab 4.
     pub replicates_configurations: bool,
+    /// Whether the controller has the skeleton of March 2025.
+    pub has_leases: bool,
     /// Whether its persister seems to keep the snapshot if a save has none.
     pub has_changed_persister: bool,
     /// False until 2020.
@@ -59,6 +61,8 @@ pub(crate) struct PackageSource {
     /// The text and the paths of the files of the course's tester.
     pub tester: String,
     pub hidden: Vec<PathBuf>,
+    /// The text of the files that only `go test` compiles.
+    pub tests: String,
     handlers: Vec<(String, String)>,
 }
 
@@ -82,7 +86,10 @@ impl PackageSource {
         let mut all = directories.iter().map(|it| (*it, go_files(root, it)));
         let Some((directory, files)) = all.find(|(_, it)| !it.is_empty()) else { return Ok(None) };
         let (own, tester, hidden, handlers) = Default::default();
-        let mut found = PackageSource { name, directory, functions, own, tester, hidden, handlers };
+        let tests = test_files(root, directory).into_iter().map(|it| read(&root.join(it)));
+        let tests = tests.collect::<Result<Vec<_>, _>>()?.join("\n");
+        let mut found =
+            PackageSource { name, directory, functions, own, tester, hidden, tests, handlers };
         let prefix = if name == RAFT.name { String::new() } else { format!("{name}.") };
         for file in files {
             let (path, source) = (root.join(&file), read(&root.join(&file))?);
@@ -125,9 +132,9 @@ impl GoCheckout {
         }
         let sources = CheckoutSources { root, packages };
         let (root, packages, raft) = (&sources.root, &sources.packages, sources.raft());
-        let tests_of = |name| packages.get(name).map(|it| find_tests(&root.join(it.directory)));
-        let tests = tests_of(RAFT.name).transpose()?.unwrap_or_default();
-        let of_store = tests_of("kvraft").transpose()?.unwrap_or_default();
+        let tests_of = |name| packages.get(name).map(|it| find_tests(&it.tests));
+        let tests = tests_of(RAFT.name).unwrap_or_default();
+        let of_store = tests_of("kvraft").unwrap_or_default();
         // Until 2020, Raft has no snapshots of its own.
         let has_part_d = raft.tester.contains(".Snapshot(")
             || tests.is_empty()
@@ -138,6 +145,7 @@ impl GoCheckout {
         let files = PERSISTER_FILES.map(|it| read(&root.join(it)));
         let persister = String::from_iter(files.into_iter().flatten());
         let hidden = sources.hidden_files().into_iter();
+        let controller = packages.get("shardctrler").map(|it| compact(&it.own)).unwrap_or_default();
         let checkout = GoCheckout {
             module: imports::module_name(root, &raft.own)?,
             prefix: root.join("").display().to_string(),
@@ -145,8 +153,8 @@ impl GoCheckout {
             is_of_2021: asks_to_install && !raft.tester.contains("ingestSnap"),
             design,
             parts,
-            replicates_configurations: (packages.get("shardctrler"))
-                .is_some_and(|it| compact(&it.own).contains("/kvraft1\"")),
+            replicates_configurations: controller.contains("/kvraft1\""),
+            has_leases: controller.contains("Clnt,leasesbool)"),
             has_speed_test: of_store.is_empty() || of_store.contains("speed"),
             has_changed_persister: ["snapshot != nil", "len(snapshot)"]
                 .iter()
@@ -234,17 +242,12 @@ fn find_handlers(source: &str) -> impl Iterator<Item = (String, usize)> {
     })
 }
 
-fn find_tests(package: &Path) -> Result<BTreeSet<String>, String> {
-    let files = package.read_dir().into_iter().flatten().flatten().map(|entry| entry.path());
-    let mut tests = BTreeSet::new();
-    for file in files.filter(|it| it.to_string_lossy().ends_with("_test.go") && it.is_file()) {
-        tests.extend(read(&file)?.lines().filter_map(|line| {
-            let name = line.strip_prefix("func Test")?.split('(').next()?.trim();
-            let name = name.strip_suffix(['A', 'B', 'C', 'D'])?.strip_suffix(['2', '3', '4'])?;
-            Some(name.to_lowercase())
-        }));
-    }
-    Ok(tests)
+fn find_tests(source: &str) -> BTreeSet<String> {
+    let names = source.lines().filter_map(|line| {
+        let name = line.strip_prefix("func Test")?.split('(').next()?.trim();
+        name.strip_suffix(['A', 'B', 'C', 'D'])?.strip_suffix(['2', '3', '4'])
+    });
+    names.map(str::to_lowercase).collect()
 }
 
 fn read_bugs(file: &Path) -> Result<Vec<(String, String)>, String> {

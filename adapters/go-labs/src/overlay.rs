@@ -2,7 +2,8 @@
 
 use crate::build::CheckoutBuild;
 use crate::checkout::{CheckoutSources, GoCheckout, PackageSource};
-use crate::files::{PERSISTER_FILES, read};
+use crate::files::{PERSISTER_FILES, read, test_files};
+use crate::go_text::compact;
 use crate::imports::UsedFile;
 use crate::labs::{Design, Lab};
 use crate::{extensions, imports, registrations};
@@ -82,7 +83,8 @@ pub(crate) fn build_of(
     let environment = settings.map(|(name, value)| (name, value.into())).into();
     let main = if lab == Lab::Raft { "./shardlab/server" } else { "./shardlab/service" };
     let go = GoBuild { directory: root.clone(), package: Some(main.into()), overlay, environment };
-    Ok(CheckoutBuild { go, probes, module: module.clone() })
+    let tests = packages.iter().flat_map(|it| test_files(root, it.directory)).collect();
+    Ok(CheckoutBuild { go, probes, tests, module: module.clone() })
 }
 
 /// By their paths from the root.
@@ -142,6 +144,10 @@ fn stand_ins(package: &PackageSource) -> Option<(PathBuf, String)> {
         ("func makeSeed(", "var makeSeed = shardlab.Seed"),
         ("func randstring(", "var randstring = shardlab.Randstring"),
         ("SnapShotInterval =", "const SnapShotInterval = 10"),
+        (
+            "const RaftElectionTimeout = 1000 *",
+            "const RaftElectionTimeout = shardlab.ElectionLimit",
+        ),
         ("Gid = tester.GRP0", "const Gid = shardlab.GRP0"),
         ("type Inc struct", "type Inc struct{}"),
         ("type IncRep struct", "type IncRep struct{ N int }"),
@@ -152,7 +158,10 @@ fn stand_ins(package: &PackageSource) -> Option<(PathBuf, String)> {
     let mut lines = package.tester.lines();
     let clause = lines.find_map(|line| line.strip_prefix("package ")?.split_whitespace().next())?;
     let head = format!("package {clause}\nimport shardlab \"6.5840/tester1\"\nvar _ shardlab.Tgid");
-    let needed = all.into_iter().filter(|(original, _)| package.tester.contains(original));
+    // A student may have moved a declaration out of the tests, and left a comment.
+    let tests = compact(&package.tests);
+    let is_in_tests = |original: &str| tests.contains(&compact(original));
+    let needed = all.into_iter().filter(|(it, _)| package.tester.contains(it) || is_in_tests(it));
     let source = needed.fold(head, |source, (_, declaration)| source + "\n" + declaration);
     Some((Path::new(package.directory).join("shardlab.go"), source))
 }

@@ -35,14 +35,27 @@ pub(crate) fn suites(program: &'static GoProgram) -> Vec<Suite> {
     checkout.design.parts().filter(|it| checkout.parts.contains_key(it.name)).map(suite).collect()
 }
 
+impl GoSystem {
+    fn needs_leases(&self) -> bool {
+        self.part.checkout.has_leases && ["5B", "5C"].contains(&self.part.name)
+    }
+}
+
 impl UserProgram for GoSystem {
     fn build(&self) -> Result<(), String> {
+        if self.needs_leases() {
+            return Err("parts 5B and 5C do not run with the skeleton of March 2025, whose \
+                        controllers have leases; name the parts up to 5A, or merge the course's \
+                        later skeleton"
+                .into());
+        }
         self.part.program.build(self.part.lab)
     }
 
     fn why_optional(&self) -> Option<&str> {
         match self.part.name {
             CHALLENGES => Some("these exercises are optional"),
+            _ if self.needs_leases() => Some("shardlab cannot test controllers with leases"),
             name => (!self.part.checkout.parts[name]).then_some("the code looks unwritten"),
         }
     }

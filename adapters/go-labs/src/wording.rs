@@ -22,11 +22,15 @@ const REPLACED: [(&str, &str, &[&str]); 4] = [
 impl GoPart {
     /// A sentence with the replaced files that matter for a check, or nothing.
     fn replaced_files(&self, Violation { check, detail, .. }: &Violation) -> Option<String> {
-        if self.lab != Lab::Raft {
-            let matters = self.checkout.has_changed_persister && self.name >= "4C";
+        let is_of_saves =
+            REPLACED.iter().any(|it| it.0 == "persister.go" && it.2.contains(&&**check));
+        let has_snapshots = self.name == "3D" && is_of_saves || self.name >= "4C";
+        if self.checkout.has_changed_persister && has_snapshots {
             let text = " shardlab uses the course's persister, and not yours: a save with a nil snapshot \
                         erases the saved one.";
-            return (matters && check != "data-race").then(|| text.into());
+            return (check != "data-race").then(|| text.into());
+        } else if self.lab != Lab::Raft {
+            return None;
         }
         // The other breaches of the interface have nothing to do with encoding.
         if check == "lab-interface" && !detail.contains(" cannot ") {
@@ -80,8 +84,7 @@ impl Wording for GoPart {
             found.lesson = advice.join(" ");
         }
         if found.check == "availability" {
-            found.property =
-                "A clerk gets its answer while the servers that it needs can work".into();
+            found.property = "An operation returns while the servers that it needs can work".into();
             found.source = "the course".into();
         }
         found.property = in_go(&found.property);

@@ -215,6 +215,68 @@ fn a_late_registration_fails_with_its_cause_if_the_course_restarts_processes() {
 }
 
 #[test]
+fn controllers_may_share_a_variable_and_make_calls_in_their_constructor() {
+    let (file, first) = ("shardkv1/shardctrler/shardctrler.go", "sck.store.Put(\"current\", first");
+    let Some(home) = solution_with(&[
+        [file, "\nvar bug", "\nvar key string\nvar bug"],
+        [file, first, &format!("key = \"current\"; {first}")],
+        [file, "sck.read(\"current\")", "sck.read(key)"],
+        [
+            file,
+            "return &Shard",
+            "for i := 0; i < 9; i++ { kvsrv.MakeClerk(clnt, \"server-0-0\").Get(\"k\") }\nreturn &Shard",
+        ],
+    ]) else {
+        return;
+    };
+    shell(home.path(), "\"$0\" run 5b-recover-controller --go go --no-save", 0);
+}
+
+#[test]
+fn the_skeleton_with_leases_runs_part_5a_and_says_why_no_later_one() {
+    let file = "shardkv1/shardctrler/shardctrler.go";
+    let query = "Query() (*shardcfg.ShardConfig, rpc.Tversion) { return sck.Latest(), 1 }\n\
+        func (sck *ShardCtrler) Latest()";
+    let Some(home) = solution_with(&[
+        [file, "*tester.Clnt)", "*tester.Clnt, leases bool)"],
+        [file, "Query()", query],
+        [file, "sck.Query()", "sck.Latest()"],
+        ["shardkv1/client.go", "sck.Query()", "sck.Latest()"],
+    ]) else {
+        return;
+    };
+    shell(home.path(), "\"$0\" run 5a-join --go go --seeds 1", 0);
+    let error = shell(home.path(), "\"$0\" run 5C --go go", 2);
+    assert!(error.contains("have leases; name the parts") && error.lines().count() == 1, "{error}");
+}
+
+#[test]
+fn a_raft_may_use_the_timeout_of_its_tests_and_a_call_of_linux() {
+    let Some(home) = old_checkout() else { return };
+    let write = |name: &str, code: &str| {
+        let file = home.path().join("my labs/src/raft").join(name);
+        std::fs::write(file, format!("package raft\n{code}\n")).unwrap();
+    };
+    let line = "\"$0\" run 3a-initial-election --go 'my labs' --bug state-without-lock --no-save";
+    write("a_test.go", "const RaftElectionTimeout = 1000 * time.Millisecond\nconst mine = 1");
+    write("idle.go", "import \"6.824/labrpc\"\nvar _ = labrpc.MakeServer().AddService");
+    write("more.go", "import \"syscall\"\nvar _, _ = RaftElectionTimeout, syscall.Flock");
+    assert!(shell(home.path(), line, 1).contains("VIOLATED  data-race"));
+    write("more.go", "var _ = mine");
+    assert!(
+        shell(home.path(), line, 2).contains("move `mine` out of `my labs/src/raft/a_test.go`")
+    );
+}
+
+#[test]
+fn an_error_of_the_encoder_is_a_key_event() {
+    let edits = [["kvraft1/server.go", "\tlabgob.Register(rpc.PutArgs{})\n", ""]];
+    let Some(home) = solution_with(&edits) else { return };
+    let report = shell(home.path(), "\"$0\" replay 4b-basic --seed 0 --go go", 1);
+    assert!(report.contains("`Encode` fails: gob: type not registered"), "{report}");
+}
+
+#[test]
 fn a_restless_clerk_is_slowed_down() {
     let edits = [["shardkv1/client.go", "50 * time.Millisecond", "0"]];
     let Some(home) = solution_with(&edits) else { return };

@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"6.5840/shardlab/codec"
+	"6.5840/shardlab/link"
 	"shardlab/guest/probe"
 )
 
@@ -39,6 +40,10 @@ func (e *LabEncoder) Encode(value any) error { return e.EncodeValue(reflect.Valu
 func (e *LabEncoder) EncodeValue(value reflect.Value) (err error) {
 	probe.Encoding(value, e.site)
 	probe.Unordered(func() { err = e.encode(value) })
+	// Most solutions ignore this error, and fail only when they decode.
+	if err != nil {
+		link.Note("`Encode` fails: %v", err)
+	}
 	return err
 }
 

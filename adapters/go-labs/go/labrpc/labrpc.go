@@ -23,6 +23,18 @@ type ClientEnd struct {
 	server int
 }
 
+// Server and Service have no effect, as in the course unless its network has them.
+type (
+	Server  struct{}
+	Service struct{}
+)
+
+func MakeServer() *Server { return &Server{} }
+
+func MakeService(any) *Service { return &Service{} }
+
+func (*Server) AddService(*Service) {}
+
 var (
 	// Guards the variables below.
 	shared   sync.Mutex

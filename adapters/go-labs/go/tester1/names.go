@@ -2,10 +2,11 @@
 
 package tester
 
-// What the services use of the tester since 2025.
+// What solutions use of the tester.
 
 import (
 	"strconv"
+	"time"
 
 	"6.5840/labrpc"
 )
@@ -14,6 +15,9 @@ import (
 type Tgid int
 
 const GRP0 = Tgid(0)
+
+// ElectionLimit stands for RaftElectionTimeout of the course's tests.
+const ElectionLimit = time.Second
 
 // IService is an object that handles calls. shardlab never calls Kill.
 type IService interface{ Kill() }

@@ -23,7 +23,8 @@ pub(crate) const ADVICE: &[Advice] = &[
         "term has risen",
         "3A",
         "Check that timeouts are random, that each `Call` has its own goroutine, and that a new \
-         term clears `votedFor`.",
+         term clears `votedFor`. The server with the newest log must campaign too: its timer runs \
+         again after it has led, and a vote that it refuses does not reset that timer.",
     ),
     (
         TIMEOUTS,
@@ -53,6 +54,12 @@ pub(crate) const ADVICE: &[Advice] = &[
         "Each heartbeat must reset the election timer of its follower, and the timeout must be \
          several times as long as the pause between two heartbeats.",
     ),
+    (
+        &["message-count"],
+        "calls in a second",
+        "3A",
+        "If each heartbeat repeats its `Call` until it succeeds, they pile up while replies are lost.",
+    ),
     (&["message-count"], "at most", "3A", "A leader sends at most ten heartbeats a second."),
     (
         &["message-count"],
@@ -66,7 +73,8 @@ pub(crate) const ADVICE: &[Advice] = &[
         "3A",
         "A committed entry was lost, or an entry was committed too early. A voter compares last \
          terms before lengths. A follower truncates only at a conflict. A leader sets `matchIndex` \
-         from the request, and counts copies only for entries of its own term (Figure 8).",
+         from the request, and counts copies only for entries of its own term (Figure 8). After \
+         each `Lock`, a sender checks that it still leads in its term.",
     ),
     (&["committed-immutable"], "", "3C", "Call `persist` after each change of the log."),
     (

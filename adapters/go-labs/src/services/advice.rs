@@ -142,6 +142,13 @@ const SINCE_2025: &[Advice] = &[
         "5C",
         "`ChangeConfigTo` must do nothing if its number is no longer the next one.",
     ),
+    (
+        NO_RESULT,
+        "interrupted controllers",
+        "5C",
+        "Here a controller does not return after its successor has taken over. If a group stays \
+         silent, it may have left for good: look whether the configuration is newer by now.",
+    ),
     (NO_RESULT, "", "5B", "`InitController` completes the change of its predecessor."),
     (
         NO_RESULT,
@@ -165,6 +172,12 @@ const UNTIL_2024: &[Advice] = &[
         "4A",
         "Look for a repetition when a command is applied, not only in the handler. Another leader's \
          command can appear at the index from `Start`. A get goes through the log too.",
+    ),
+    (
+        &["config-sequence"],
+        "was moved to",
+        "5A",
+        "`Move` makes a new configuration in which the group has the shard. It must not rebalance.",
     ),
     (WRONG_RESULT, "", "4C", "A snapshot includes the last request of each clerk."),
     (

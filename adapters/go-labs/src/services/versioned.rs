@@ -5,6 +5,7 @@ use super::objects::GoObject;
 use super::run::GoRun;
 use futures::future::BoxFuture;
 use labrpc::{NodeId, lock};
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use shardlab_labs::Env;
@@ -89,6 +90,10 @@ struct GoConfig {
     groups: Option<BTreeMap<u32, Vec<String>>>,
 }
 
+/// The skeleton with leases also returns a version.
+#[derive(Deserialize)]
+struct QueryResults(GoConfig, #[serde(default)] IgnoredAny);
+
 impl GoController {
     fn make(&self) -> GoObject {
         self.clerks.make(&self.env, &self.run.of_first_group(&["shardctrler.MakeShardCtrler"]))
@@ -152,6 +157,14 @@ impl ControllerHandle for GoController {
                 Some(first) => first,
                 None => self.successor().await,
             };
+            // The course queries after `InitController`, which may complete the change of a rival.
+            if self.run.part.name == "5C" && self.query().await.num >= next.num {
+                let text = format!(
+                    "configuration {} exists by now, so no `ChangeConfigTo` follows",
+                    next.num
+                );
+                return self.run.referee.note(Some(self.env.me()), &text);
+            }
             let controller = self.clerks.assign(controller, &self.env);
             controller.perform("ChangeConfigTo", json!([self.in_go(&next)])).await;
         })
@@ -162,7 +175,7 @@ impl ControllerHandle for GoController {
             let reader = (lock(&self.shared).readers.entry(self.env.me()))
                 .or_insert_with(|| self.make())
                 .clone();
-            let (config,) = reader.call("Query", json!([])).await;
+            let QueryResults(config, IgnoredAny) = reader.call("Query", json!([])).await;
             self.in_rust(config)
         })
     }

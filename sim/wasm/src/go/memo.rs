@@ -30,7 +30,7 @@ impl GoBuild {
     ) -> Result<Vec<u8>, String> {
         let inputs = self.hash_of_inputs(variant)?;
         let entry = cache::entry(cache::path_of("builds", &format!("{inputs:032x}"))?, || {
-            let result = build(self.copy())?;
+            let result = build(self.clone())?;
             let is_unchanged = self.hash_of_inputs(variant)? == inputs;
             is_unchanged
                 .then_some(result)

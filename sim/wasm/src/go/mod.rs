@@ -24,7 +24,7 @@ pub const GUEST_PACKAGE: &str = include_str!("../../guest/guest.go");
 const ADVICE: &str = "install Go 1.21 or later from https://go.dev/dl";
 
 /// A call of `go build`.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct GoBuild {
     /// Where the command runs.
     pub directory: PathBuf,
@@ -56,15 +56,6 @@ impl GoBuild {
         let directory = path.parent().filter(|it| it.is_dir()).unwrap_or(".".as_ref()).into();
         let package = Some(format!("./{}", path.file_name()?.display()));
         Some(GoBuild { directory, package, ..GoBuild::default() })
-    }
-
-    fn copy(&self) -> GoBuild {
-        GoBuild {
-            directory: self.directory.clone(),
-            package: self.package.clone(),
-            overlay: self.overlay.clone(),
-            environment: self.environment.clone(),
-        }
     }
 
     fn refusal(&self, why: impl Display) -> String {

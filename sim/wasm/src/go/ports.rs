@@ -104,7 +104,7 @@ impl GoBuild {
         mut self,
         unpatched: fn(GoBuild, String) -> Result<GoBuild, String>,
     ) -> Result<GoBuild, String> {
-        let (native, toolchain) = (self.copy(), self.patchable_toolchain()?);
+        let (native, toolchain) = (self.clone(), self.patchable_toolchain()?);
         match posix::patched(&toolchain.goroot) {
             Ok(files) => self.overlay.extend(files.into_iter().map(|it| (it.0, Some(it.1)))),
             Err(why) => return unpatched(self, why),
@@ -147,7 +147,7 @@ impl GoBuild {
         mut next: BTreeSet<String>,
         linux: &LinuxBuild,
     ) -> Result<(GoBuild, Option<GoPackage>), String> {
-        let (mut build, mut ported) = (self.copy(), BTreeSet::new());
+        let (mut build, mut ported) = (self.clone(), BTreeSet::new());
         loop {
             next.iter().try_for_each(|name| build.port(&linux.packages[name], linux))?;
             ported.append(&mut next);
@@ -186,7 +186,7 @@ impl GoBuild {
         let way_out = "leave it out with a build tag, or replace it with a library in portable Go";
         let is_sound = |it: &GoPackage| it.error.is_none();
         // The rest of the program would take long to compile.
-        let mut alone = self.copy();
+        let mut alone = self.clone();
         alone.package = Some(name.clone()).filter(|it| it.contains('/')).or(alone.package);
         if alone.linux_packages("-export", "0")?.get(name).is_some_and(is_sound) {
             let errors = failed.error.iter().flat_map(|it| it.err.lines());

@@ -84,7 +84,7 @@ impl GoBuild {
     }
 
     fn probed(&self, setup: &ProbeSetup) -> Result<ProbedModule, ProbeFailure> {
-        let mut build = self.copy();
+        let mut build = self.clone();
         let toolchain = build.patchable_toolchain()?;
         let patches = runtime::patched(&toolchain.goroot)?.into_iter();
         build.overlay.extend(patches.map(|(file, text)| (file, Some(text))));

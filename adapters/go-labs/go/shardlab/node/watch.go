@@ -106,7 +106,10 @@ func FindDeadlock(mayWait bool) {
 		}
 		noteOldHandler()
 		for _, lock := range probe.Age(maxTicks + 3) {
-			link.Note("a lock has been held for over %v, since %s", maxTicks*tick, taking(lock))
+			// A goroutine may keep a lock of its own, such as that of a Cond.
+			if strings.Contains(waits(), "Lock in ") {
+				link.Note("a lock has been held for over %v, since %s", maxTicks*tick, taking(lock))
+			}
 		}
 	}
 }
@@ -125,6 +128,9 @@ func noteOldHandler() {
 		name, _, _ := strings.Cut(string(oldest.request), "\n")
 		_, method, _ := strings.Cut(name, ".")
 		lines := slices.DeleteFunc(strings.Split(waits(), "\n"), func(it string) bool { return !strings.Contains(it, " "+method+" (") })
+		if strings.Contains(strings.Join(lines, ""), "Lock in ") {
+			lines = append(lines, holders()...)
+		}
 		link.Note("a handler of %s has not returned for %v:%s", name, handlerTicks*tick, strings.ReplaceAll(strings.Join(lines, ";"), "  ", " "))
 	}
 }

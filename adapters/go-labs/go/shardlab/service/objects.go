@@ -7,7 +7,8 @@ package main
 import (
 	"encoding/json"
 	"reflect"
-	"sync"
+	"sync/atomic"
+	"time"
 
 	"6.5840/labrpc"
 	"6.5840/shardlab/link"
@@ -36,8 +37,10 @@ type object struct {
 
 var (
 	objects = map[uint64]*object{}
-	// The course's tester makes its clerks one after another.
-	making sync.Mutex
+	// Closed when the latest constructor has returned.
+	lastMade chan struct{}
+	// Orders each operation after those that have returned, as a test of the course does.
+	returned atomic.Int64
 )
 
 // operate keeps the operations of an object in order. Object 0 is the counter of a server, whose
@@ -72,6 +75,10 @@ func (o *object) perform(frame guest.Frame) {
 		panic(err)
 	}
 	probe.Forget()
+	if frame.Numbers[1] != 0 {
+		returned.Load()
+		defer returned.Add(1)
+	}
 	if op.Make != nil {
 		o.value = reflect.ValueOf(op.make(frame.Numbers[1]))
 		return
@@ -83,6 +90,22 @@ func (o *object) perform(frame guest.Frame) {
 	link.Send(link.Operation, results, frame.Numbers[0])
 }
 
+// The course's tester makes its clerks one after another. But a controller may be cut off during a
+// call in its constructor, and then never returns.
+func awaitTurn() chan struct{} {
+	var earlier chan struct{}
+	own := make(chan struct{})
+	if probe.Alone(func() { earlier, lastMade = lastMade, own }); earlier != nil {
+		limit := time.NewTimer(5 * time.Second)
+		defer limit.Stop()
+		select {
+		case <-earlier:
+		case <-limit.C:
+		}
+	}
+	return own
+}
+
 func (op *operation) make(caller uint64) any {
 	var names []string
 	var ends []*labrpc.ClientEnd
@@ -90,9 +113,9 @@ func (op *operation) make(caller uint64) any {
 		names, ends = append(names, nameOf(server)), append(ends, labrpc.Ends(caller, server, 1)...)
 	}
 	clnt := tester.ShardlabClnt(endsOf(caller))
-	making.Lock()
-	defer making.Unlock()
-	made := construct(op.Make[0], clnt, names, names[0], ends, ends[0], endsOf(caller))
+	defer close(awaitTurn())
+	const leases = false
+	made := construct(op.Make[0], clnt, names, names[0], ends, ends[0], endsOf(caller), leases)
 	if len(op.Make) > 1 {
 		made = construct(op.Make[1], made, op.Name, clnt)
 	}
