@@ -172,6 +172,11 @@ fn only_a_power_failure_loses_what_is_not_synced() {
 }
 
 #[test]
+fn the_collection_of_a_large_heap_is_no_endless_loop() {
+    expect("collect", vec![], &["200000"]);
+}
+
+#[test]
 fn each_end_of_a_guest_is_a_finding_that_names_its_place() {
     for (mode, start, place) in [
         ("spin", "endless-loop: n1 computes without an end", "in main.spin"),

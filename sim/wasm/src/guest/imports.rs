@@ -114,7 +114,8 @@ macro_rules! define {
                     let (touched, now) = ($memory.touched, $host.env.now());
                     if now > before {
                         $host.clock.resume(now);
-                        caller.set_fuel(super::FUEL)?;
+                        let fuel = super::FUEL.max(super::FUEL_OF_BYTE * $memory.size());
+                        caller.set_fuel(fuel)?;
                     }
                     super::imports::finish(&mut caller, touched, outcome)
                 })

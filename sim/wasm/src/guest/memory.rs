@@ -55,6 +55,10 @@ impl<'a> GuestMemory<'a> {
         GuestMemory { bytes, touched: 0 }
     }
 
+    pub(super) fn size(&self) -> u64 {
+        self.bytes.len() as u64
+    }
+
     pub fn slice(&mut self, at: u32, len: u32) -> WasiResult<&mut [u8]> {
         self.touched += u64::from(len);
         self.bytes.get_mut(at as usize..at as usize + len as usize).ok_or(Errno::Fault)

@@ -7,6 +7,7 @@ import (
 	"io"
 	"math/rand"
 	"os"
+	"runtime"
 	"time"
 )
 
@@ -15,7 +16,7 @@ var hoard [][]byte
 func main() {
 	parts := map[string]func(){
 		"chance": chance, "clock": clock, "echo": echo, "files": files, "host": host, "power": power,
-		"spin": spin, "allocate": allocate, "flood": flood, "exit": exit,
+		"spin": spin, "allocate": allocate, "flood": flood, "exit": exit, "collect": collect,
 		"recurse": func() { recurse(0) },
 		"panic":   func() { hoard[3] = nil },
 	}
@@ -100,6 +101,19 @@ func allocate() {
 	for {
 		hoard = append(hoard, make([]byte, 64<<20))
 	}
+}
+
+func collect() {
+	var lists [100][]*int
+	for i := range lists {
+		lists[i] = make([]*int, 200_000)
+		for at, target := 0, new(int); at < len(lists[i]); at++ {
+			lists[i][at] = target
+		}
+		time.Sleep(time.Millisecond)
+	}
+	runtime.GC()
+	fmt.Println(len(lists[99]))
 }
 
 func recurse(depth int) int { return recurse(depth+1) + 1 }
