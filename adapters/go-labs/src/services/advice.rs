@@ -34,7 +34,7 @@ const OF_ALL_YEARS: &[Advice] = &[
     ),
     (&["election-safety"], "", "4A", "The mistake is in Raft. Run `hunt 3` to find it."),
     (
-        &["linearizability", "progress", "availability", "agreement"],
+        &["linearizability", "error-justified", "progress", "availability", "agreement"],
         "",
         "4A",
         "A mistake in Raft has the same effect, so make sure that `hunt 3` passes.",
@@ -51,7 +51,8 @@ const OF_ALL_YEARS: &[Advice] = &[
         &["disk-size"],
         "the disk of",
         "5A",
-        "Delete the keys of a shard that has moved, and each copy that was made for the move.",
+        "Delete the keys of a shard that has moved, and each copy that was made for the move. \
+         The keys also stay if the move was given up while a group was down.",
     ),
     (
         &["speed"],
