@@ -187,7 +187,7 @@ fn each_end_of_a_guest_is_a_finding_that_names_its_place() {
         (
             "panic",
             "panic: n1 panicked: runtime error: index out of range",
-            "probe/main.go:20  main.",
+            "probe/main.go:21  main.",
         ),
     ] {
         let Some(seen) = probe(mode, 0, vec![]) else { return };

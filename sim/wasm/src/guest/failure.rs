@@ -10,7 +10,7 @@ const SHOWN_FRAMES: usize = 12;
 /// A guest has used up its fuel.
 pub const ENDLESS_LOOP: &CheckInfo = &CheckInfo::external(
     "endless-loop",
-    "A program waits for a message, a timer or its disk within 2 billion instructions, or 64 for \
+    "A program waits for a message, a timer or its disk within 2 billion instructions, or 256 for \
      each byte of a large memory",
     "docs/reference/wasi.md",
     "Look for a loop in the functions above that never ends, or that waits for another goroutine \

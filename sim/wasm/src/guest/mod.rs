@@ -30,7 +30,8 @@ use wasmtime::{InstancePre, Memory, Store};
 /// About as many instructions may pass between two waits of a guest.
 const FUEL: u64 = 2_000_000_000;
 /// A large guest gets this much for each byte of its memory instead, to collect its garbage.
-const FUEL_OF_BYTE: u64 = 64;
+/// Go needs more than 90 for a heap that consists of pointers.
+const FUEL_OF_BYTE: u64 = 256;
 /// The bytes of memory that a guest may have, and as many of files.
 const ROOM: usize = 256 << 20;
 const ROOM_ON_MACHINE: usize = 1 << 30;
