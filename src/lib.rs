@@ -43,7 +43,11 @@ pub mod engine;
 pub mod internal {
     pub use crate::bugs::{BugId, NamedBug};
     pub use crate::kvraft::growth::adds_data;
+    pub use crate::kvraft::write::KvWrite;
     pub use crate::procedure::ProcedureError;
+    pub use crate::rsm::writes::{AppliesWrites, LoggedWrite, WithWrites};
+    pub use crate::shardkv::machine::ShardKvMachine;
+    pub use crate::shardkv::write::GroupWrite;
     #[cfg(feature = "sim")]
     pub use crate::suites::operated::suites_with_operators;
 

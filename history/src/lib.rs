@@ -17,6 +17,7 @@
 //! assert_eq!(history.to_lines().lines().count(), 2);
 //! ```
 
+mod call;
 mod compat;
 mod describe;
 mod edn;
@@ -28,6 +29,7 @@ mod rules;
 mod txn;
 mod txn_json;
 mod version;
+mod view;
 mod write;
 
 pub use describe::{describe, request_and_reply};
@@ -39,16 +41,20 @@ pub use write::text as json_text;
 /// For the packages of shardlab. These items may change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::call::KvCall;
+    pub use crate::describe::{operation_line, operation_text};
     pub use crate::escape::escaped;
+    pub use crate::file::builder::read_file;
     pub use crate::rules::{
-        ClearedStore, MAX_BATCH_BYTES, MAX_KEY, MAX_TICK, MAX_TTL_MILLIS, MAX_VALUE, action_of,
-        add_decimals, charged_bytes, cleared_store, condition_of, extended_op, keys_of, only_reads,
-        plain_op, shard_of_key, written_bytes,
+        ClearedStore, MAX_BATCH_BYTES, MAX_KEY, MAX_TICK, MAX_TTL_MILLIS, MAX_VALUE, add_decimals,
+        charged_bytes, cleared_store, keys_of, only_reads, plain_op, shard_of_key, written_bytes,
     };
+    pub use crate::txn::transaction_text;
+    pub use crate::view::{HistoryView, OperationView, TxnTable};
 }
 
 use bytes::Bytes;
-use kvapi::{Txn, TxnReply};
+use kvapi::{OpKind, Txn, TxnReply};
 use std::fmt;
 
 #[doc(hidden)]
@@ -106,7 +112,6 @@ impl Call {
     /// The key, the prefix of a scan, or the first key of a transaction. A transaction without keys
     /// has the empty key.
     pub fn key(&self) -> &Key {
-        static EMPTY: Key = Bytes::new();
         match self {
             Call::Get { key }
             | Call::Put { key, .. }
@@ -114,7 +119,7 @@ impl Call {
             | Call::Delete { key }
             | Call::Cas { key, .. }
             | Call::Scan { prefix: key, .. } => key,
-            Call::Txn(txn) => rules::keys_of(txn).next().unwrap_or(&EMPTY),
+            Call::Txn(_) => self.keys().next().unwrap_or(&call::NO_KEY),
         }
     }
 
@@ -124,13 +129,15 @@ impl Call {
             Call::Txn(txn) => (None, Some(txn)),
             call => (Some(call.key()), None),
         };
-        single.into_iter().chain(txn.into_iter().flat_map(rules::keys_of))
+        let ops = txn.into_iter().flat_map(|txn| &txn.ops).map(|op| &op.key);
+        let guards = txn.into_iter().flat_map(|txn| &txn.guards).map(|guard| &guard.key);
+        single.into_iter().chain(ops).chain(guards)
     }
 
     /// Whether the call changes no key, whatever its reply is.
     pub fn is_read(&self) -> bool {
         match self {
-            Call::Txn(txn) => rules::only_reads(txn),
+            Call::Txn(txn) => txn.ops.iter().all(|op| op.kind == OpKind::Read),
             call => matches!(call, Call::Get { .. } | Call::Scan { .. }),
         }
     }

@@ -1,8 +1,10 @@
 //! Reads the calls and replies of a history, with the vocabulary of Jepsen.
 //! `docs/reference/history-format.md` describes the format.
 
+use super::call::KvCall;
 use super::file::{EventOrder, HistoryError, HistoryFile, HistoryOptions};
 use super::txn_json::{self, Fields};
+use super::view::OperationView;
 use super::write::name;
 use super::{Call, Expect, History, ProcessId, Reply, Value, quoted};
 use bytes::Bytes;
@@ -66,7 +68,7 @@ pub(super) fn call(
     entry: &Fields,
     model: ObjectModel,
     absent: Option<&Value>,
-) -> Result<Call, String> {
+) -> Result<KvCall, String> {
     let (f, kv) = (string(entry, "f")?, model == ObjectModel::Kv);
     let call = call_of_model(entry, f, kv)?;
     match absent {
@@ -80,17 +82,14 @@ pub(super) fn call(
 }
 
 /// Refuses a completion that belongs to another call.
-pub(super) fn check_completion(
-    process: &ProcessId,
-    call: &Call,
-    entry: &Fields,
-) -> Result<(), String> {
+pub(super) fn check_completion(operation: OperationView<'_>, entry: &Fields) -> Result<(), String> {
+    let (process, call) = (&operation.process, &operation.call);
     let f = string(entry, "f")?;
     if name(call) != canonical(f) {
         return Err(format!("process {process} invoked `{}`, not `{f}`", name(call)));
     }
     match entry.get("key").and_then(nullable) {
-        Some(key) if key != call.key() => {
+        Some(key) if key != operation.key() => {
             Err(format!("process {process} invoked `{f}` with another key"))
         }
         _ => Ok(()),
@@ -108,17 +107,17 @@ pub(super) fn foreign_model(f: &str) -> Option<&'static str> {
     }
 }
 
-fn call_of_model(entry: &Fields, f: &str, kv: bool) -> Result<Call, String> {
+fn call_of_model(entry: &Fields, f: &str, kv: bool) -> Result<KvCall, String> {
     let key = entry.get("key").map_or(Bytes::new(), bytes);
     let value = || {
         entry.get("value").filter(|value| !value.is_null()).map(bytes).ok_or("`value` is missing")
     };
     Ok(match canonical(f) {
-        "get" => Call::Get { key },
-        "put" => Call::Put { key, value: value()? },
-        "append" if kv => Call::Append { key, value: value()? },
-        "delete" if kv => Call::Delete { key },
-        "txn" if kv => Call::Txn(txn_json::read_txn(entry)?),
+        "get" => KvCall::Get { key },
+        "put" => KvCall::Put { key, value: value()? },
+        "append" if kv => KvCall::Append { key, value: value()? },
+        "delete" if kv => KvCall::Delete { key },
+        "txn" if kv => KvCall::Txn(txn_json::read_txn(entry)?),
         "scan" if kv => {
             let limit = match entry.get("limit") {
                 None => u32::MAX,
@@ -128,7 +127,7 @@ fn call_of_model(entry: &Fields, f: &str, kv: bool) -> Result<Call, String> {
                     .ok_or("`limit` must be a whole number")?,
             };
             let after = entry.get("after").and_then(nullable);
-            Call::Scan { prefix: key, limit, after }
+            KvCall::Scan { prefix: key, limit, after }
         }
         "cas" => {
             let Some([expect, value]) =
@@ -136,7 +135,7 @@ fn call_of_model(entry: &Fields, f: &str, kv: bool) -> Result<Call, String> {
             else {
                 return Err("`value` of a cas must be [expected value, new value]".into());
             };
-            Call::Cas { key, expect: condition(expect, kv)?, value: bytes(value) }
+            KvCall::Cas { key, expect: condition(expect, kv)?, value: bytes(value) }
         }
         _ => {
             let valid = match kv {
@@ -269,11 +268,11 @@ pub(super) fn nanos(entry: &Map<String, Json>) -> Result<u64, String> {
 
 /// Whether the model of a key/value store cannot express this call if an absent key and a key with
 /// the value `absent` are the same state.
-fn is_unsupported(call: &Call, absent: &[u8]) -> bool {
+fn is_unsupported(call: &KvCall, absent: &[u8]) -> bool {
     match call {
-        Call::Append { value, .. } => value.is_empty() || !absent.is_empty(),
-        Call::Cas { expect: Expect::Version(_) | Expect::Present, .. } | Call::Txn(_) => true,
-        Call::Cas { value, .. } => value == absent,
+        KvCall::Append { value, .. } => value.is_empty() || !absent.is_empty(),
+        KvCall::Cas { expect: Expect::Version(_) | Expect::Present, .. } | KvCall::Txn(_) => true,
+        KvCall::Cas { value, .. } => value == absent,
         _ => false,
     }
 }

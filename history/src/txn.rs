@@ -1,8 +1,8 @@
 //! Transactions in histories: results that reveal only a part of a key, and one line of text.
 
 use super::quoted;
-use kvapi::internal::Action;
-use kvapi::{KeyInfo, OpResult, OpStatus, Precondition, Requirement, Ttl, Txn, TxnOp, TxnReply};
+use kvapi::internal::{Action, KeyOp, Transaction};
+use kvapi::{KeyInfo, OpResult, OpStatus, Precondition, Requirement, Ttl, TxnReply};
 use std::fmt::Write;
 
 /// What a result says about the key before the operation.
@@ -63,7 +63,12 @@ impl ReportedKey {
 }
 
 /// A transaction in one line: `if "a" at revision 3: incr "a" by 1; set "b" "x" if absent`.
-pub fn txn_text(txn: &Txn) -> String {
+pub fn txn_text(txn: &kvapi::Txn) -> String {
+    transaction_text(&txn.clone().into())
+}
+
+/// Like [`txn_text`], for any operations.
+pub fn transaction_text(txn: &Transaction) -> String {
     let guards = txn
         .guards
         .iter()
@@ -74,36 +79,38 @@ pub fn txn_text(txn: &Txn) -> String {
     if guards.is_empty() { ops } else { format!("if {guards}: {ops}") }
 }
 
-fn op_text(op: &TxnOp) -> String {
+fn op_text(op: &KeyOp) -> String {
     let key = quoted(&op.key);
     let ttl_text = |ttl: Ttl| match ttl {
         Ttl::Keep => "keeping its ttl".into(),
         Ttl::Never => "without ttl".into(),
         Ttl::Millis(millis) => format!("with ttl {millis} ms"),
     };
-    let mut text = match op.action() {
+    let mut text = match op.action {
         Action::Read => format!("{} {key}", if op.returns_value { "get" } else { "inspect" }),
-        Action::Set { value, flags, ttl } => {
+        Action::Set { ref value, flags, ttl } => {
             let flags = if flags == 0 { String::new() } else { format!(" flags {flags}") };
             let ttl = if ttl == Ttl::Never { String::new() } else { format!(" {}", ttl_text(ttl)) };
             format!("set {key} {}{flags}{ttl}", quoted(value))
         }
-        Action::Append(value) => format!("append {key} {}", quoted(value)),
-        Action::Prepend(value) => format!("prepend {key} {}", quoted(value)),
+        Action::Append(ref value) => format!("append {key} {}", quoted(value)),
+        Action::Prepend(ref value) => format!("prepend {key} {}", quoted(value)),
         Action::Delete => format!("delete {key}"),
         Action::Touch(ttl) => format!("touch {key} {}", ttl_text(ttl)),
         Action::Incr(by) => format!("incr {key} by {by}"),
         Action::IncrUnsigned(by) => format!("incr unsigned {key} by {by}"),
         Action::DecrUnsigned(by) => format!("decr unsigned {key} by {by}"),
-        Action::Require { test, next } => format!("skip {next} unless {key} {}", test_text(&test)),
-        Action::SetRange { offset, bytes } => {
+        Action::Require { ref test, next } => {
+            format!("skip {next} unless {key} {}", test_text(test))
+        }
+        Action::SetRange { offset, ref bytes } => {
             format!("set {key} from byte {offset} to {}", quoted(bytes))
         }
-        Action::AddDecimal(amount) => format!("add {} to {key}", quoted(amount)),
+        Action::AddDecimal(ref amount) => format!("add {} to {key}", quoted(amount)),
         Action::CopyPrevious => format!("copy that key to {key}"),
         Action::Clear { .. } => format!("clear the store of {key}"),
     };
-    let _ = match op.precondition() {
+    let _ = match op.condition {
         Precondition::Always => Ok(()),
         Precondition::Absent => write!(text, " if absent"),
         Precondition::Present => write!(text, " if present"),
@@ -171,7 +178,6 @@ fn result_text(result: &OpResult) -> String {
 mod tests {
     use super::*;
     use kvapi::KeyGuard;
-    use kvapi::OpKind;
 
     const INFO: KeyInfo =
         KeyInfo { len: 1, flags: 7, version: 2, revision: 4, value_revision: 3, ttl_millis: None };
@@ -192,14 +198,14 @@ mod tests {
 
     #[test]
     fn a_transaction_and_its_reply_are_one_line_each() {
-        let set = OpKind::Set { value: "x".into(), flags: 0, ttl: Ttl::Millis(50) };
+        let set = Action::Set { value: "x".into(), flags: 0, ttl: Ttl::Millis(50) };
         let ops = vec![
-            TxnOp::new("a", OpKind::Incr(1)),
-            TxnOp::new("b", set).only_if(Precondition::Absent),
+            KeyOp::new("a", Action::Incr(1)),
+            KeyOp::new("b", set).only_if(Precondition::Absent),
         ];
-        let txn = Txn { guards: vec![KeyGuard { key: "a".into(), revision: 4 }], ops };
+        let txn = Transaction { guards: vec![KeyGuard { key: "a".into(), revision: 4 }], ops };
         assert_eq!(
-            txn_text(&txn),
+            transaction_text(&txn),
             r#"if "a" at revision 4: incr "a" by 1; set "b" "x" with ttl 50 ms if absent"#
         );
         let result =

@@ -1,13 +1,11 @@
 //! Writes and reads transactions and their replies as JSON. `docs/reference/history-format.md`
 //! describes the format.
 
+use super::ReportedKey;
 use super::parse::{bytes, nullable, string};
 use super::write::text;
-use super::{ReportedKey, Value};
-use kvapi::internal::Action;
-use kvapi::{
-    KeyGuard, KeyInfo, OpResult, OpStatus, Precondition, Requirement, Ttl, Txn, TxnOp, TxnReply,
-};
+use kvapi::internal::{Action, KeyOp, Transaction};
+use kvapi::{KeyGuard, KeyInfo, OpResult, OpStatus, Precondition, Requirement, Ttl, TxnReply};
 use serde_json::{Map, Value as Json, json};
 use std::num::NonZeroU32;
 
@@ -24,18 +22,18 @@ const STATUSES: [(&str, OpStatus); 6] = [
 ];
 
 /// The `value` of an invocation.
-pub(super) fn write_ops(txn: &Txn) -> Json {
+pub(super) fn write_ops(txn: &Transaction) -> Json {
     txn.ops.iter().map(write_op).collect()
 }
 
 /// The field `guards`.
-pub(super) fn write_guards(txn: &Txn) -> Json {
+pub(super) fn write_guards(txn: &Transaction) -> Json {
     txn.guards.iter().map(|guard| json!([text(&guard.key), guard.revision])).collect()
 }
 
-fn write_op(op: &TxnOp) -> Json {
-    let mut json = write_action(op.action());
-    match op.precondition() {
+fn write_op(op: &KeyOp) -> Json {
+    let mut json = write_action(&op.action);
+    match op.condition {
         Precondition::Always => {}
         Precondition::Absent => json["if"] = json!("absent"),
         Precondition::Present => json["if"] = json!("present"),
@@ -49,39 +47,39 @@ fn write_op(op: &TxnOp) -> Json {
     json
 }
 
-fn write_action(action: Action<'_>) -> Json {
+fn write_action(action: &Action) -> Json {
     let write_ttl = |ttl: Ttl| match ttl {
         Ttl::Keep => json!("keep"),
         Ttl::Never => Json::Null,
         Ttl::Millis(millis) => json!(millis),
     };
-    match action {
+    match *action {
         Action::Read => json!({"f": "read"}),
-        Action::Set { value, flags, ttl } => {
+        Action::Set { ref value, flags, ttl } => {
             json!({"f": "set", "value": text(value), "flags": flags, "ttl": write_ttl(ttl)})
         }
-        Action::Append(value) => json!({"f": "append", "value": text(value)}),
-        Action::Prepend(value) => json!({"f": "prepend", "value": text(value)}),
+        Action::Append(ref value) => json!({"f": "append", "value": text(value)}),
+        Action::Prepend(ref value) => json!({"f": "prepend", "value": text(value)}),
         Action::Delete => json!({"f": "delete"}),
         Action::Touch(ttl) => json!({"f": "touch", "ttl": write_ttl(ttl)}),
         Action::Incr(by) => json!({"f": "incr", "value": by}),
         Action::IncrUnsigned(by) => json!({"f": "incr-unsigned", "value": by}),
         Action::DecrUnsigned(by) => json!({"f": "decr-unsigned", "value": by}),
-        Action::Require { test, next } => {
+        Action::Require { ref test, next } => {
             let (test, value) = match test {
                 Requirement::Absent => ("absent", Json::Null),
                 Requirement::Present => ("present", Json::Null),
-                Requirement::Equal(value) => ("equal", text(&value)),
-                Requirement::Unequal(value) => ("unequal", text(&value)),
+                Requirement::Equal(value) => ("equal", text(value)),
+                Requirement::Unequal(value) => ("unequal", text(value)),
                 Requirement::TtlBelow(millis) => ("ttl-below", json!(millis)),
                 Requirement::TtlAbove(millis) => ("ttl-above", json!(millis)),
             };
             json!({"f": "require", "test": test, "value": value, "next": next})
         }
-        Action::SetRange { offset, bytes } => {
+        Action::SetRange { offset, ref bytes } => {
             json!({"f": "set-range", "offset": offset, "value": text(bytes)})
         }
-        Action::AddDecimal(amount) => json!({"f": "add-decimal", "value": text(amount)}),
+        Action::AddDecimal(ref amount) => json!({"f": "add-decimal", "value": text(amount)}),
         Action::CopyPrevious => json!({"f": "copy-previous"}),
         Action::Clear { shards, listed } => {
             json!({"f": "clear", "shards": shards, "listed": listed})
@@ -126,7 +124,7 @@ fn write_result(result: &OpResult) -> Json {
 }
 
 /// Reads the transaction of an invocation.
-pub(super) fn read_txn(entry: &Fields) -> Result<Txn, String> {
+pub(super) fn read_txn(entry: &Fields) -> Result<Transaction, String> {
     let ops = entry.get("value").and_then(Json::as_array);
     let ops = read_each(ops.ok_or("`value` of a txn must be a list")?, "operation", read_op)?;
     let guard = |guard: &Json| match guard.as_array()?.as_slice() {
@@ -137,7 +135,7 @@ pub(super) fn read_txn(entry: &Fields) -> Result<Txn, String> {
         None | Some(Json::Null) => Some(Vec::new()),
         Some(guards) => guards.as_array().and_then(|guards| guards.iter().map(guard).collect()),
     };
-    Ok(Txn { guards: guards.ok_or("`guards` must be a list of [key, revision]")?, ops })
+    Ok(Transaction { guards: guards.ok_or("`guards` must be a list of [key, revision]")?, ops })
 }
 
 /// Reads a list of objects. An error names the object as `what` with its number, counted from 1.
@@ -153,22 +151,20 @@ fn read_each<T>(
     list.iter().zip(1..).map(read_one).collect()
 }
 
-fn read_op(op: &Fields) -> Result<TxnOp, String> {
-    let value = op.get("value").and_then(nullable);
-    let action = read_action(op, value.as_ref())?;
-    let is_extended = action.is_extended();
-    if is_extended && op.get("if").is_some_and(|condition| !condition.is_null()) {
+fn read_op(op: &Fields) -> Result<KeyOp, String> {
+    let action = read_action(op)?;
+    if !action.takes_condition() && op.get("if").is_some_and(|condition| !condition.is_null()) {
         return Err(format!("`{}` takes no `if`; put a `require` before it", string(op, "f")?));
     }
     let condition = read_condition(op)?;
-    let read = action.on(op.get("key").and_then(nullable).ok_or("`key` is missing")?);
-    let read = if is_extended { read } else { read.only_if(condition).literal() };
+    let key = op.get("key").and_then(nullable).ok_or("`key` is missing")?;
     let returns_value = op.get("get").map_or(Some(false), Json::as_bool);
-    Ok(TxnOp { returns_value: returns_value.ok_or("`get` must be true or false")?, ..read })
+    let returns_value = returns_value.ok_or("`get` must be true or false")?;
+    Ok(KeyOp { key, condition, action, returns_value })
 }
 
-fn read_action<'a>(op: &Fields, value: Option<&'a Value>) -> Result<Action<'a>, String> {
-    let value = || value.ok_or("`value` is missing");
+fn read_action(op: &Fields) -> Result<Action, String> {
+    let value = || op.get("value").and_then(nullable).ok_or("`value` is missing");
     let ttl = || match op.get("ttl").and_then(Json::as_str) {
         Some("keep") => Ok(Ttl::Keep),
         _ => integer(op, "ttl").map(|millis| millis.map_or(Ttl::Never, Ttl::Millis)),
@@ -189,8 +185,8 @@ fn read_action<'a>(op: &Fields, value: Option<&'a Value>) -> Result<Action<'a>, 
             let test = match string(op, "test")? {
                 "absent" => Requirement::Absent,
                 "present" => Requirement::Present,
-                "equal" => Requirement::Equal(value()?.clone()),
-                "unequal" => Requirement::Unequal(value()?.clone()),
+                "equal" => Requirement::Equal(value()?),
+                "unequal" => Requirement::Unequal(value()?),
                 "ttl-below" => Requirement::TtlBelow(required(op, "value")?),
                 "ttl-above" => Requirement::TtlAbove(required(op, "value")?),
                 _ => {
@@ -290,7 +286,6 @@ pub(super) fn required<T: std::str::FromStr>(fields: &Fields, name: &str) -> Res
 mod tests {
     use super::*;
     use crate::{At, Call, History, ObjectModel, Outcome, Reply};
-    use kvapi::OpKind;
 
     #[test]
     fn a_prepend_stays_a_prepend_whatever_version_it_expects() {
@@ -299,35 +294,35 @@ mod tests {
             let op = json!({"f": "prepend", "key": "k", "value": "12345678",
                 "if": {"version": version}});
             let read = read_op(op.as_object().unwrap()).unwrap();
-            assert_eq!(read.action(), Action::Prepend(&"12345678".into()));
-            assert!(matches!(read.precondition(), Precondition::Version(it) if it >= version));
+            assert_eq!(read.action, Action::Prepend("12345678".into()));
+            assert_eq!(read.condition, Precondition::Version(version));
         }
     }
 
     #[test]
     fn transactions_survive_writing_and_parsing() {
-        let set = |flags, ttl| OpKind::Set { value: vec![0xff].into(), flags, ttl };
+        let set = |flags, ttl| Action::Set { value: vec![0xff].into(), flags, ttl };
         let ops = vec![
-            TxnOp::get("a"),
-            TxnOp::new("b", set(7, Ttl::Millis(5))).only_if(Precondition::Absent),
-            TxnOp::new("b", set(0, Ttl::Keep)).only_if(Precondition::Present).returning_value(),
-            TxnOp::new("b", OpKind::Append("x".into())).only_if(Precondition::Version(0)),
-            TxnOp::new("b", OpKind::Prepend("y".into())).only_if(Precondition::ValueRevision(9)),
-            TxnOp::new("b", OpKind::Delete),
-            TxnOp::new("b", OpKind::Touch(Ttl::Never)),
-            TxnOp::new("b", OpKind::Incr(i64::MIN)),
-            TxnOp::new("b", OpKind::IncrUnsigned(u64::MAX)),
-            TxnOp::new("b", OpKind::DecrUnsigned(1)),
-            Requirement::Absent.of("b", 1),
-            Requirement::Present.of("b", 0),
-            Requirement::Equal("x".into()).of("b", 2),
-            Requirement::Unequal("".into()).of("b", 1),
-            Requirement::EXPIRES.of("b", 1),
-            Requirement::TtlAbove(5).of("b", 1),
-            Action::SetRange { offset: 2, bytes: &"x".into() }.on("b"),
-            Action::AddDecimal(&"1.50".into()).on("b").returning_value(),
-            Action::CopyPrevious.on("a"),
-            Action::Clear { shards: 2, listed: 3 }.on("a"),
+            KeyOp::get("a"),
+            KeyOp::new("b", set(7, Ttl::Millis(5))).only_if(Precondition::Absent),
+            KeyOp::new("b", set(0, Ttl::Keep)).only_if(Precondition::Present).returning_value(),
+            KeyOp::new("b", Action::Append("x".into())).only_if(Precondition::Version(0)),
+            KeyOp::new("b", Action::Prepend("y".into())).only_if(Precondition::ValueRevision(9)),
+            KeyOp::new("b", Action::Delete),
+            KeyOp::new("b", Action::Touch(Ttl::Never)),
+            KeyOp::new("b", Action::Incr(i64::MIN)),
+            KeyOp::new("b", Action::IncrUnsigned(u64::MAX)),
+            KeyOp::new("b", Action::DecrUnsigned(1)),
+            KeyOp::require("b", Requirement::Absent, 1),
+            KeyOp::require("b", Requirement::Present, 0),
+            KeyOp::require("b", Requirement::Equal("x".into()), 2),
+            KeyOp::require("b", Requirement::Unequal("".into()), 1),
+            KeyOp::require("b", Requirement::EXPIRES, 1),
+            KeyOp::require("b", Requirement::TtlAbove(5), 1),
+            KeyOp::new("b", Action::SetRange { offset: 2, bytes: "x".into() }),
+            KeyOp::new("b", Action::AddDecimal("1.50".into())).returning_value(),
+            KeyOp::new("a", Action::CopyPrevious),
+            KeyOp::new("a", Action::Clear { shards: 2, listed: 3 }),
         ];
         let ttl_millis = Some(6);
         let info =
@@ -348,11 +343,12 @@ mod tests {
         let guards = vec![KeyGuard { key: "g".into(), revision: 3 }];
         let mut history = History::new();
         for (nth, txn, reply) in [
-            (0, Txn { guards: Vec::new(), ops }, TxnReply::Committed(results.collect())),
-            (2, Txn { guards, ops: Vec::new() }, TxnReply::Aborted),
-            (4, Txn::default(), TxnReply::Committed(Vec::new())),
+            (0, Transaction { guards: Vec::new(), ops }, TxnReply::Committed(results.collect())),
+            (2, Transaction { guards, ops: Vec::new() }, TxnReply::Aborted),
+            (4, Transaction::default(), TxnReply::Committed(Vec::new())),
         ] {
-            let id = history.invoke(0, Call::Txn(txn), At { nth, nanos: 0 });
+            let id =
+                history.invoke(0, Call::Txn(txn.into_released().unwrap()), At { nth, nanos: 0 });
             let at = At { nth: nth + 1, nanos: 0 };
             history.ret(id, Outcome::Ok { reply: Reply::Txn(reply), at });
         }

@@ -1,7 +1,9 @@
 //! Writes histories as JSON lines, with the vocabulary of Jepsen.
 //! `docs/reference/history-format.md` describes the format.
 
-use super::{Annotation, At, Call, Expect, History, Operation, Outcome, ProcessId, Reply};
+use super::call::KvCall;
+use super::view::{HistoryView, OperationView};
+use super::{Annotation, At, Call, Expect, History, Outcome, ProcessId, Reply};
 use super::{txn_json, version};
 use bytes::Bytes;
 use serde_json::{Map, Value as Json, json};
@@ -12,9 +14,7 @@ use std::io;
 impl History {
     /// The history as JSON lines.
     pub fn to_lines(&self) -> String {
-        let mut lines = Vec::new();
-        self.write(&mut lines).expect("writing to memory cannot fail");
-        String::from_utf8(lines).expect("JSON is text")
+        HistoryView::from(self).to_lines()
     }
 
     /// Writes the history line by line, because the whole text would need much more memory than the
@@ -23,9 +23,22 @@ impl History {
     /// # Errors
     /// The errors of `out`.
     pub fn write(&self, out: &mut impl io::Write) -> io::Result<()> {
+        HistoryView::from(self).write(out)
+    }
+}
+
+impl HistoryView<'_> {
+    /// The history as JSON lines.
+    pub fn to_lines(self) -> String {
+        let mut lines = Vec::new();
+        self.write(&mut lines).expect("writing to memory cannot fail");
+        String::from_utf8(lines).expect("JSON is text")
+    }
+
+    fn write(self, out: &mut impl io::Write) -> io::Result<()> {
         let mut lines: Vec<((At, u8), LineContent<'_>)> = Vec::new();
         let mut open = BTreeMap::new();
-        for operation in &self.operations {
+        for operation in self.operations() {
             // A process that continues must first give up its operation with an unknown outcome.
             if let Some(unknown) = open.remove(&operation.process) {
                 lines.push((
@@ -37,11 +50,12 @@ impl History {
             if let Some(at) = operation.returned() {
                 lines.push(((at, 1), LineContent::Return(operation)));
             } else {
-                open.insert(&operation.process, operation);
+                open.insert(&operation.operation.process, operation);
             }
         }
         lines.extend(
-            self.annotations
+            self.history
+                .annotations
                 .iter()
                 .map(|annotation| ((annotation.at, 2), LineContent::Annotation(annotation))),
         );
@@ -59,26 +73,18 @@ impl History {
 
 /// The content of a line.
 enum LineContent<'a> {
-    Invoke(&'a Operation),
-    Return(&'a Operation),
-    GiveUp(&'a Operation, At),
+    Invoke(OperationView<'a>),
+    Return(OperationView<'a>),
+    GiveUp(OperationView<'a>, At),
     Annotation(&'a Annotation),
 }
 
 impl LineContent<'_> {
     fn json(&self) -> Map<String, Json> {
         match self {
-            LineContent::Invoke(operation) => line(
-                &operation.process,
-                "invoke",
-                &operation.call,
-                operation.invoked,
-                arguments(&operation.call),
-            ),
+            LineContent::Invoke(operation) => line(*operation, "invoke", operation.invoked),
             LineContent::Return(operation) => {
-                let line = |kind: &str, at: At| {
-                    line(&operation.process, kind, &operation.call, at, arguments(&operation.call))
-                };
+                let line = |kind: &str, at: At| line(*operation, kind, at);
                 match &operation.outcome {
                     Outcome::Ok { reply, at } => {
                         let kind =
@@ -91,9 +97,7 @@ impl LineContent<'_> {
                     Outcome::Unknown => Map::new(),
                 }
             }
-            LineContent::GiveUp(Operation { process, call, .. }, at) => {
-                line(process, "info", call, *at, arguments(call))
-            }
+            LineContent::GiveUp(operation, at) => line(*operation, "info", *at),
             LineContent::Annotation(Annotation { at, what, detail }) => {
                 let entry = json!({"process": "nemesis", "type": "info", "f": what, "value": detail,
                     "time": at.nanos, "index": at.nth});
@@ -116,19 +120,20 @@ pub(super) fn name(call: &Call) -> &'static str {
     }
 }
 
-fn line(process: &ProcessId, kind: &str, call: &Call, at: At, value: Json) -> Map<String, Json> {
-    let process = match process {
+fn line(operation: OperationView<'_>, kind: &str, at: At) -> Map<String, Json> {
+    let (f, call) = (name(&operation.call), &operation.to_call());
+    let process = match &operation.process {
         ProcessId::Number(number) => json!(number),
         ProcessId::Name(name) => json!(name),
     };
-    let line = json!({"process": process, "type": kind, "f": name(call), "key": text(call.key()),
-        "value": value, "time": at.nanos, "index": at.nth});
+    let line = json!({"process": process, "type": kind, "f": f, "key": text(call.key()),
+        "value": arguments(call), "time": at.nanos, "index": at.nth});
     let mut line = line.as_object().cloned().unwrap_or_default();
-    if let Call::Scan { limit, after, .. } = call {
+    if let KvCall::Scan { limit, after, .. } = call {
         line.insert("limit".into(), json!(limit));
         line.extend(after.iter().map(|after| ("after".to_string(), text(after))));
     }
-    if let Call::Txn(txn) = call
+    if let KvCall::Txn(txn) = call
         && !txn.guards.is_empty()
     {
         line.insert("guards".into(), txn_json::write_guards(txn));
@@ -137,20 +142,20 @@ fn line(process: &ProcessId, kind: &str, call: &Call, at: At, value: Json) -> Ma
 }
 
 /// The `value` of an invocation.
-fn arguments(call: &Call) -> Json {
+fn arguments(call: &KvCall) -> Json {
     match call {
-        Call::Get { .. } | Call::Delete { .. } | Call::Scan { .. } => Json::Null,
-        Call::Put { value, .. } | Call::Append { value, .. } => text(value),
-        Call::Cas { expect: Expect::Value(expect), value, .. } => {
+        KvCall::Get { .. } | KvCall::Delete { .. } | KvCall::Scan { .. } => Json::Null,
+        KvCall::Put { value, .. } | KvCall::Append { value, .. } => text(value),
+        KvCall::Cas { expect: Expect::Value(expect), value, .. } => {
             json!([optional(expect), text(value)])
         }
-        Call::Cas { expect: Expect::Version(expect), value, .. } => {
+        KvCall::Cas { expect: Expect::Version(expect), value, .. } => {
             json!([{ "version": expect }, text(value)])
         }
-        Call::Cas { expect: Expect::Present, value, .. } => {
+        KvCall::Cas { expect: Expect::Present, value, .. } => {
             json!([{ "present": true }, text(value)])
         }
-        Call::Txn(txn) => txn_json::write_ops(txn),
+        KvCall::Txn(txn) => txn_json::write_ops(txn),
     }
 }
 

@@ -1,29 +1,28 @@
 //! All operations of a transaction, as one enum.
-//!
-//! Code that executes, checks or prints an operation matches on [`TxnOp::action`], and takes its
-//! condition from [`TxnOp::precondition`]. The fields of a [`TxnOp`] are the form in which logs and
-//! messages contain it, which only `compat` knows.
 
 use crate::expiry::Ttl;
-use crate::txn::{Txn, TxnOp};
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
 /// The least weight of a small operation that rewrites a value of any size, in bytes. It limits
 /// how long one log entry can occupy its group.
 const REWRITE_WEIGHT: usize = 64 << 10;
 
 /// What an operation does to its key. [`crate::OpKind`] specifies the variants that it has too. The
-/// others are the *extended* operations: they have no condition, and a store may lack them.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Action<'a> {
+/// others are the *extended* operations, which a store may lack. A server refuses those from
+/// `Require` to `Clear` if they have a condition.
+///
+/// Logs contain the position of a variant, so a new one goes last.
+#[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+pub enum Action {
     Read,
     Set {
-        value: &'a Bytes,
+        value: Bytes,
         flags: u32,
         ttl: Ttl,
     },
-    Append(&'a Bytes),
-    Prepend(&'a Bytes),
+    Append(Bytes),
+    Prepend(Bytes),
     Delete,
     Touch(Ttl),
     Incr(i64),
@@ -39,17 +38,17 @@ pub enum Action<'a> {
     /// with zeros up to the offset. The key keeps its flags and its time to live.
     SetRange {
         offset: u32,
-        bytes: &'a Bytes,
+        bytes: Bytes,
     },
     /// Replaces the value with its [sum](crate::decimal_sum) with this number. An absent key counts
     /// as 0. The key keeps its flags and its time to live.
-    AddDecimal(&'a Bytes),
+    AddDecimal(Bytes),
     /// Writes the value and the flags that the key of the previous operation has now. Both keys
     /// then expire at the same tick. `ConditionFailed` if there is no such key.
     CopyPrevious,
     /// Deletes all keys of the store in their order, each as one change. If there are more than
     /// `listed`, the store keeps neither these changes nor the earlier ones, and so need not read
-    /// the keys. `ConditionFailed` unless it is all of its transaction: see [`Txn::as_clear`].
+    /// the keys. `ConditionFailed` unless it is all of its transaction.
     Clear {
         /// The number of stores. With the key, it tells a reader of a history which keys are meant.
         shards: u32,
@@ -58,7 +57,7 @@ pub enum Action<'a> {
 }
 
 /// What [`Action::Require`] demands of its key.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 #[doc(hidden)]
 pub enum Requirement {
     Absent,
@@ -76,14 +75,9 @@ pub enum Requirement {
 impl Requirement {
     pub const EXPIRES: Requirement = Requirement::TtlBelow(u64::MAX);
     pub const NEVER_EXPIRES: Requirement = Requirement::TtlAbove(u64::MAX);
-
-    /// The test of a key, on which the `next` operations depend.
-    pub fn of(self, key: impl Into<Bytes>, next: u32) -> TxnOp {
-        Action::Require { test: self, next }.on(key)
-    }
 }
 
-impl Action<'_> {
+impl Action {
     pub fn is_extended(&self) -> bool {
         use Action::*;
         match self {
@@ -92,56 +86,46 @@ impl Action<'_> {
             Require { .. } | SetRange { .. } | AddDecimal(_) | CopyPrevious | Clear { .. } => true,
         }
     }
-}
 
-impl TxnOp {
+    /// Sets a value without flags or a time to live.
+    pub fn set(value: impl Into<Bytes>) -> Action {
+        Action::Set { value: value.into(), flags: 0, ttl: Ttl::Never }
+    }
+
+    /// The bytes that count against [`crate::MAX_VALUE`], if the operation contains any.
+    pub fn value(&self) -> Option<&Bytes> {
+        use {Action::*, Requirement::*};
+        match self {
+            Set { value, .. } | Append(value) | Prepend(value) => Some(value),
+            SetRange { bytes: value, .. } | AddDecimal(value) => Some(value),
+            Require { test: Equal(value) | Unequal(value), .. } => Some(value),
+            Read | Delete | Touch(_) | Incr(_) | IncrUnsigned(_) | DecrUnsigned(_) => None,
+            Require { .. } | CopyPrevious | Clear { .. } => None,
+        }
+    }
+
     /// The most zeros that the operation can add to a value.
-    #[doc(hidden)]
     pub fn padding(&self) -> usize {
-        match self.action() {
-            Action::SetRange { offset, .. } => offset as usize,
-            _ => 0,
+        if let Action::SetRange { offset, .. } = *self { offset as usize } else { 0 }
+    }
+
+    /// The size of the value, or of a long number in its place.
+    pub(crate) fn content_bytes(&self) -> usize {
+        use {Action::*, Requirement::*};
+        match self {
+            Require { test: TtlBelow(_) | TtlAbove(_), .. } | Clear { .. } => size_of::<u64>(),
+            _ => self.value().map_or(0, Bytes::len),
         }
     }
 
-    /// What [`Txn::size`] charges for the operation besides its key and its value.
+    /// What the operation counts against [`crate::MAX_BATCH_BYTES`] besides its key and content.
     pub(crate) fn weight(&self) -> usize {
-        match self.action() {
-            Action::SetRange { offset, .. } => REWRITE_WEIGHT.max(offset as usize),
-            Action::CopyPrevious => REWRITE_WEIGHT,
-            _ => 0,
+        use Action::*;
+        match self {
+            SetRange { .. } | CopyPrevious => REWRITE_WEIGHT.max(self.padding()),
+            Read | Set { .. } | Append(_) | Prepend(_) | Delete | Touch(_) => 0,
+            Incr(_) | IncrUnsigned(_) | DecrUnsigned(_) => 0,
+            Require { .. } | AddDecimal(_) | Clear { .. } => 0,
         }
-    }
-}
-
-/// A transaction that is one [`Action::Clear`].
-#[derive(Clone, Copy, Debug)]
-#[doc(hidden)]
-pub struct StoreClear {
-    shard: u32,
-    shards: u32,
-    pub listed: u64,
-}
-
-impl StoreClear {
-    /// Whether the key belongs to the store.
-    pub fn covers(&self, key: &[u8]) -> bool {
-        crate::shard_of_slot(crate::slot_of(key), self.shards) == self.shard
-    }
-}
-
-impl Txn {
-    #[doc(hidden)]
-    pub fn has_extended_ops(&self) -> bool {
-        self.ops.iter().any(|op| op.action().is_extended())
-    }
-
-    /// `None` if the transaction has a guard, or any other operation than one `Clear`.
-    #[doc(hidden)]
-    pub fn as_clear(&self) -> Option<StoreClear> {
-        let ([], [op]) = (&self.guards[..], &self.ops[..]) else { return None };
-        let Action::Clear { shards, listed } = op.action() else { return None };
-        let shard = crate::shard_of_slot(crate::slot_of(&op.key), shards);
-        Some(StoreClear { shard, shards, listed })
     }
 }

@@ -15,12 +15,14 @@ mod compat;
 mod decimal;
 mod expiry;
 mod slots;
+mod transaction;
 mod txn;
 
 /// For the packages of shardlab. These items may change in any release.
 #[doc(hidden)]
 pub mod internal {
     pub use crate::action::Action;
+    pub use crate::transaction::{KeyOp, Transaction};
 
     /// Why a store refuses a write that adds data, in the words of every interface.
     pub const NO_ROOM: &str =
@@ -28,7 +30,7 @@ pub mod internal {
 }
 
 #[doc(hidden)]
-pub use action::{Requirement, StoreClear};
+pub use action::Requirement;
 pub use changes::{ChangeKind, ChangePage, KeyChange};
 #[doc(hidden)]
 pub use compat::extended::ExtendedOp;
@@ -36,6 +38,8 @@ pub use compat::extended::ExtendedOp;
 pub use decimal::decimal_sum;
 pub use expiry::{ClockTick, MAX_TICK, MAX_TTL_MILLIS, MIN_TICK, TICK_INTERVAL, Ttl};
 pub use slots::{SLOTS, hash_tag, shard_of_slot, slot_of, slots_of_shard};
+#[doc(hidden)]
+pub use transaction::StoreClear;
 pub use txn::{
     KeyGuard, KeyInfo, MAX_BATCH_BYTES, MAX_BATCH_OPS, OpKind, OpResult, OpStatus, Precondition,
     Txn, TxnOp, TxnReply,

@@ -34,18 +34,6 @@ impl Txn {
     pub fn op_count(&self) -> usize {
         self.ops.len() + self.guards.len()
     }
-
-    /// The number of bytes that count against [`MAX_BATCH_BYTES`].
-    pub fn size(&self) -> usize {
-        self.content_bytes() + self.ops.iter().map(TxnOp::weight).sum::<usize>()
-    }
-
-    /// The size of the keys and values alone.
-    #[doc(hidden)]
-    pub fn content_bytes(&self) -> usize {
-        let values = self.ops.iter().filter_map(|op| op.kind.value());
-        self.keys().chain(values).map(Bytes::len).sum()
-    }
 }
 
 impl From<TxnOp> for Txn {

@@ -2,8 +2,11 @@
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use kvapi::internal::Transaction;
 use kvapi::{Txn, TxnReply};
 use std::collections::{BTreeMap, BTreeSet};
+
+const UNSUPPORTED: &str = "the store does not support it";
 
 /// The result of [`Backend::submit`].
 pub type TxnFuture = BoxFuture<'static, Result<TxnReply, BackendError>>;
@@ -21,6 +24,15 @@ pub trait Backend: Sync {
     /// different shards may take effect in any order.
     fn submit(&self, txn: Txn) -> TxnFuture;
 
+    /// Like [`Backend::submit`], for any operations. The connections call only this method.
+    #[doc(hidden)]
+    fn submit_transaction(&self, txn: Transaction) -> TxnFuture {
+        match txn.into_released() {
+            Some(txn) => self.submit(txn),
+            None => Box::pin(async { Err(BackendError::NotExecuted(UNSUPPORTED.into())) }),
+        }
+    }
+
     /// Checks that transactions may contain extended operations. After it has succeeded once,
     /// it always does.
     ///
@@ -28,7 +40,7 @@ pub trait Backend: Sync {
     /// The reason, in one line.
     #[doc(hidden)]
     fn check_extended_ops(&self) -> Result<(), String> {
-        Err("the store does not support it".into())
+        Err(UNSUPPORTED.into())
     }
 
     /// Whether a simulation plants the bug with this name.

@@ -51,7 +51,8 @@ pub mod internal {
     pub use crate::explain::shared_prefix::run as run_with_shared_prefix;
     pub use sim_histories::internal::ConsistencyModel;
     pub use sim_model::internal::{
-        CodeAct, LockDelay, LockPlace, NEWEST_FORMAT, OperatorCommand, RunSpec, UserProgram,
+        CodeAct, LockDelay, LockPlace, NEWEST_FORMAT, OperatorCommand, PlannedCall, RunSpec,
+        UserProgram,
     };
     pub use sim_runner::internal::run_spec;
 }

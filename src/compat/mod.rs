@@ -3,6 +3,7 @@
 
 #[doc(hidden)]
 pub mod api;
+pub(crate) mod commands;
 pub(crate) mod incarnation;
 pub(crate) mod redb_engine;
 pub(crate) mod ring_ids;

@@ -1,11 +1,14 @@
 //! The client of the key/value store.
 
-use super::machine::Kv;
-use super::operation::{Expect, KvAnswer, KvCommand, KvQuery, KvReply, check_batch};
+use super::machine::KvMachine;
+use super::operation::{Expect, KvAnswer, KvCommand, KvQuery, KvReply};
 use super::server_config::KINDS;
+use super::write::{KvWrite, check_batch};
+use crate::compat::commands::to_query;
 use crate::rsm::bugs::bug;
 use crate::rsm::{self, Consistency, Failure, ReplicaAnswer, RetryPolicy};
 use bytes::Bytes;
+use kvapi::internal::Transaction;
 use kvapi::{ChangePage, Txn, TxnReply};
 use labrpc::{Env, Index};
 
@@ -14,7 +17,7 @@ use labrpc::{Env, Index};
 /// # Errors
 /// Every operation can fail. The [`Failure`] tells whether the command may have been executed. No
 /// command is executed twice.
-pub struct Clerk(rsm::ServiceClerk<Kv>);
+pub struct Clerk(rsm::ServiceClerk<KvMachine>);
 
 impl Clerk {
     /// The clerk registers a session before its first command.
@@ -35,6 +38,10 @@ impl Clerk {
 
     /// Executes a command. Returns its log index and its reply.
     pub async fn command(&mut self, command: KvCommand) -> Result<(Index, KvReply), Failure> {
+        self.write(command.into()).await
+    }
+
+    async fn write(&mut self, command: KvWrite) -> Result<(Index, KvReply), Failure> {
         match self.0.command(command).await? {
             (_, KvReply::TooLarge(error)) => Err(error.into()),
             done => Ok(done),
@@ -77,14 +84,22 @@ impl Clerk {
     /// Executes transactions in order, as one command, or as a query if they only read. Returns the
     /// log index and the replies, which can be fewer: see [`KvReply::Batch`].
     pub async fn transact(&mut self, batch: Vec<Txn>) -> Result<(Index, Vec<TxnReply>), Failure> {
+        self.run_batch(batch.into_iter().map(Transaction::from).collect()).await
+    }
+
+    /// Like [`Clerk::transact`], for any operations.
+    pub(super) async fn run_batch(
+        &mut self,
+        batch: Vec<Transaction>,
+    ) -> Result<(Index, Vec<TxnReply>), Failure> {
         check_batch(&batch)?;
-        if batch.iter().all(Txn::is_read_only) {
-            let (index, answer) = self.query(KvQuery::Batch(batch)).await?;
+        if batch.iter().all(Transaction::is_read_only) {
+            let (index, answer) = self.query(KvQuery::Batch(to_query(batch))).await?;
             let KvAnswer::Batch(replies) = answer else { return Err(Failure::Unknown) };
             return Ok((index, replies));
         }
         let batch = if bug!(self.0, ConditionCheckedAtLeader) {
-            let (_, read) = self.query(KvQuery::Batch(batch.clone())).await?;
+            let (_, read) = self.query(KvQuery::Batch(to_query(batch.clone()))).await?;
             let mut batch = batch;
             if let (KvAnswer::Batch(replies), [txn]) = (read, &mut batch[..])
                 && let ([TxnReply::Committed(results)], [op]) = (&replies[..], &mut txn.ops[..])
@@ -100,17 +115,17 @@ impl Clerk {
             && batch
                 .iter()
                 .flat_map(|txn| &txn.ops)
-                .any(|op| matches!(op.kind, kvapi::OpKind::Incr(_)))
+                .any(|op| matches!(op.action, kvapi::internal::Action::Incr(_)))
         {
             let policy = self.0.config;
             self.set_retry_policy(RetryPolicy { deadline: policy.attempt_timeout, ..policy });
-            let first_try = self.command(KvCommand::Batch(batch.clone())).await;
+            let first_try = self.write(KvWrite::Batch(batch.clone())).await;
             self.set_retry_policy(policy);
             if let Ok((index, KvReply::Batch(replies))) = first_try {
                 return Ok((index, replies));
             }
         }
-        match self.command(KvCommand::Batch(batch)).await? {
+        match self.write(KvWrite::Batch(batch)).await? {
             (index, KvReply::Batch(replies)) => Ok((index, replies)),
             _ => Err(Failure::Unknown),
         }

@@ -1,12 +1,13 @@
 //! Which commands a store refuses when its disks are nearly full, and how a clerk withdraws one.
 
 use super::operation::{KvCommand, KvReply};
-use kvapi::internal::Action;
+use bytes::Bytes;
+use kvapi::internal::{Action, Transaction};
 use kvapi::{KeyGuard, Ttl, Txn, TxnReply};
 
 /// Whether a transaction can write a value. An overwrite counts, because the log keeps both values.
-pub fn adds_data(txn: &Txn) -> bool {
-    txn.ops.iter().any(|op| match op.action() {
+pub fn adds_data(txn: &Transaction) -> bool {
+    txn.ops.iter().any(|op| match op.action {
         Action::Read | Action::Delete | Action::Touch(_) => false,
         Action::Require { .. } | Action::Clear { .. } => false,
         Action::Set { ttl, .. } => ttl != Ttl::Millis(0),
@@ -16,20 +17,10 @@ pub fn adds_data(txn: &Txn) -> bool {
     })
 }
 
-impl KvCommand {
-    pub(crate) fn adds_data(&self) -> bool {
-        match self {
-            KvCommand::Put { .. } | KvCommand::Append { .. } | KvCommand::Cas { .. } => true,
-            KvCommand::Batch(batch) => batch.iter().any(adds_data),
-            KvCommand::Delete { .. } | KvCommand::Tick(_) => false,
-        }
-    }
-
-    /// A transaction on the same key that aborts, because no key reaches the last revision.
-    pub(crate) fn cancellation(&self) -> KvCommand {
-        let guards = vec![KeyGuard { key: self.key().clone(), revision: u64::MAX }];
-        KvCommand::Batch(vec![Txn { guards, ops: Vec::new() }])
-    }
+/// A transaction on this key that aborts, because no key reaches the last revision.
+pub(crate) fn cancellation(key: &Bytes) -> KvCommand {
+    let guards = vec![KeyGuard { key: key.clone(), revision: u64::MAX }];
+    KvCommand::Batch(vec![Txn { guards, ops: Vec::new() }])
 }
 
 impl KvReply {

@@ -3,13 +3,16 @@
 use super::clerk::Clerk;
 use super::operation::{self, KvAnswer, KvCommand, KvQuery};
 use super::server_config::{KINDS, KvConfig, digest_of_snapshot};
+use super::write::KvWrite;
 use crate::raft::{BootError, Node};
 use crate::rsm::lab::{self as adapter, LabService};
 use crate::rsm::{Bug, Failure, LogCommand, Malformed, Observer, ReplicaAnswer, RetryPolicy};
 use futures::future::BoxFuture;
-use kvapi::{ClockTick, Txn, TxnReply};
+use kvapi::internal::Transaction;
+use kvapi::{ClockTick, TxnReply};
 use labrpc::{Env, Index, Kind, NodeId, Time};
 use sim_model::history::{Call, Expect, Reply};
+use sim_model::internal::{KvCall, LoggedCall};
 use sim_model::system::kv::{
     CallError, ChangesReply, ChangesRequest, ClerkReply, ClerkSetup, KvClerk, KvSystem,
     LogPosition, LoggedOperation, ReplicaReply,
@@ -71,20 +74,14 @@ impl KvSystem for ShardlabKv {
         true
     }
 
-    fn decode_command(&self, _: u32, bytes: &[u8]) -> Option<LoggedOperation> {
-        match labgob::decode(bytes) {
-            Ok(LogCommand::Operate { session, seq, command }) => {
-                let (id, call) = ([session.0, seq], to_call(command)?);
-                Some(LoggedOperation { id, call, has_receipt: false })
-            }
-            _ => None,
-        }
+    fn decode_command(&self, group: u32, bytes: &[u8]) -> Option<LoggedOperation> {
+        only(self.decode_calls(group, bytes))?.into_operation()
     }
 
-    fn decode_batch(&self, _: u32, bytes: &[u8]) -> Vec<LoggedOperation> {
+    fn decode_calls(&self, _: u32, bytes: &[u8]) -> Vec<LoggedCall> {
         match labgob::decode(bytes) {
             Ok(LogCommand::Operate { session, seq, command }) => {
-                of_batch([session.0, seq], command)
+                to_calls([session.0, seq], command, false)
             }
             _ => Vec::new(),
         }
@@ -92,7 +89,7 @@ impl KvSystem for ShardlabKv {
 
     fn decode_ticks(&self, _: u32, bytes: &[u8]) -> Vec<(Option<u32>, ClockTick)> {
         match labgob::decode(bytes) {
-            Ok(LogCommand::Sessionless(KvCommand::Tick(tick))) => vec![(None, tick)],
+            Ok(LogCommand::Sessionless(KvWrite::Tick(tick))) => vec![(None, tick)],
             _ => Vec::new(),
         }
     }
@@ -120,12 +117,13 @@ impl KvClerk for LabClerk {
 
     fn call_batch(
         &mut self,
-        batch: Vec<Txn>,
+        batch: Vec<Transaction>,
         deadline: Time,
     ) -> BoxFuture<'_, Result<Vec<ClerkReply>, CallError>> {
         Box::pin(async move {
             self.set_deadline(deadline);
-            let (at, replies) = self.clerk.transact(batch).await.map_err(adapter::to_call_error)?;
+            let (at, replies) =
+                self.clerk.run_batch(batch).await.map_err(adapter::to_call_error)?;
             Ok(replies.into_iter().map(|reply| self.reply(at, Reply::Txn(reply))).collect())
         })
     }
@@ -219,30 +217,25 @@ pub(crate) fn to_command(call: Call) -> Option<KvCommand> {
     })
 }
 
-/// The inverse of [`to_command`]; `None` for a tick, and for a batch of several transactions.
-pub(crate) fn to_call(command: KvCommand) -> Option<Call> {
-    Some(match command {
-        KvCommand::Put { key, value } => Call::Put { key, value },
-        KvCommand::Append { key, value } => Call::Append { key, value },
-        KvCommand::Delete { key } => Call::Delete { key },
-        KvCommand::Cas { key, expect, value } => {
+/// The inverse of [`to_command`]. A tick has no call, and a batch one for each transaction.
+pub(crate) fn to_calls(id: [u64; 2], command: KvWrite, has_receipt: bool) -> Vec<LoggedCall> {
+    let logged = |call| LoggedCall { id, call, has_receipt };
+    let call = match command {
+        KvWrite::Put { key, value } => KvCall::Put { key, value },
+        KvWrite::Append { key, value } => KvCall::Append { key, value },
+        KvWrite::Delete { key } => KvCall::Delete { key },
+        KvWrite::Cas { key, expect, value } => {
             let expect = match expect {
                 operation::Expect::Value(value) => Expect::Value(value),
                 operation::Expect::Version(version) => Expect::Version(version),
                 operation::Expect::Present => Expect::Present,
             };
-            Call::Cas { key, expect, value }
+            KvCall::Cas { key, expect, value }
         }
-        KvCommand::Batch(batch) => Call::Txn(only(batch)?),
-        KvCommand::Tick(_) => return None,
-    })
-}
-
-/// The transactions of a command, if it is a batch.
-pub(crate) fn of_batch(id: [u64; 2], command: KvCommand) -> Vec<LoggedOperation> {
-    let KvCommand::Batch(batch) = command else { return Vec::new() };
-    let logged = |txn| LoggedOperation { id, call: Call::Txn(txn), has_receipt: false };
-    batch.into_iter().map(logged).collect()
+        KvWrite::Batch(batch) => return batch.into_iter().map(KvCall::Txn).map(logged).collect(),
+        KvWrite::Tick(_) => return Vec::new(),
+    };
+    vec![logged(call)]
 }
 
 /// The element of a batch of one.

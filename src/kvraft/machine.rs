@@ -12,7 +12,10 @@ mod txn;
 pub(crate) use expiry::ClockStatus;
 
 use super::change_log::{ChangeLog, KindRef};
+use super::growth;
 use super::operation::{Expect, KvAnswer, KvCommand, KvQuery, KvReply, MAX_VALUE, page_limits};
+use super::write::KvWrite;
+use crate::compat::commands::of_query;
 use crate::engine::stream;
 use crate::engine::table::{AnyTable, RowValue, Table};
 use crate::engine::types::TableId;
@@ -21,6 +24,7 @@ use crate::rsm::config::ServiceConfig;
 use crate::rsm::digest;
 use crate::rsm::machine::{Malformed, StateMachine, TooLarge};
 use crate::rsm::snapshot_codec as codec;
+use crate::rsm::writes::{AppliesWrites, LoggedWrite, WithWrites};
 use bytes::Bytes;
 use expiry::{Deadline, Deadlines};
 use kvapi::Ttl;
@@ -337,6 +341,32 @@ impl Kv {
     }
 }
 
+/// The machine of a server.
+pub(crate) type KvMachine = WithWrites<Kv>;
+
+impl AppliesWrites for Kv {
+    type Write = KvWrite;
+
+    fn apply_write(&mut self, command: &KvWrite) -> KvReply {
+        match command {
+            KvWrite::Put { key, value } => self.put(key, value),
+            KvWrite::Append { key, value } => match self.size_after_adding(key, value) {
+                ..=MAX_VALUE => KvReply::Written { version: self.append(key, value) },
+                size => KvReply::TooLarge(TooLarge { size: size as u64, limit: MAX_VALUE as u64 }),
+            },
+            KvWrite::Delete { key } => {
+                KvReply::Deleted { existed: self.remove(key, KindRef::Delete) }
+            }
+            KvWrite::Cas { key, expect, value } => self.cas(key, expect, value),
+            KvWrite::Batch(batch) => KvReply::Batch(self.execute_batch(batch)),
+            KvWrite::Tick(tick) => {
+                self.tick(*tick);
+                KvReply::Ticked
+            }
+        }
+    }
+}
+
 impl StateMachine for Kv {
     const TAG: u8 = b'k';
     const HAS_EQUAL_SNAPSHOTS: bool = true;
@@ -356,26 +386,11 @@ impl StateMachine for Kv {
     }
 
     fn apply(&mut self, _: Index, command: &KvCommand) -> KvReply {
-        match command {
-            KvCommand::Put { key, value } => self.put(key, value),
-            KvCommand::Append { key, value } => match self.size_after_adding(key, value) {
-                ..=MAX_VALUE => KvReply::Written { version: self.append(key, value) },
-                size => KvReply::TooLarge(TooLarge { size: size as u64, limit: MAX_VALUE as u64 }),
-            },
-            KvCommand::Delete { key } => {
-                KvReply::Deleted { existed: self.remove(key, KindRef::Delete) }
-            }
-            KvCommand::Cas { key, expect, value } => self.cas(key, expect, value),
-            KvCommand::Batch(batch) => KvReply::Batch(self.execute_batch(batch)),
-            KvCommand::Tick(tick) => {
-                self.tick(*tick);
-                KvReply::Ticked
-            }
-        }
+        self.apply_write(&command.clone().into())
     }
 
     fn is_internal(command: &KvCommand) -> bool {
-        matches!(command, KvCommand::Tick(_))
+        KvWrite::from(command.clone()).is_internal()
     }
 
     fn query(&self, query: &KvQuery) -> KvAnswer {
@@ -386,7 +401,7 @@ impl StateMachine for Kv {
             }
             KvQuery::Scan { prefix, limit } => self.scan(prefix, None, *limit),
             KvQuery::ScanAfter { prefix, after, limit } => self.scan(prefix, Some(after), *limit),
-            KvQuery::Batch(batch) => KvAnswer::Batch(self.read_batch(batch)),
+            KvQuery::Batch(batch) => KvAnswer::Batch(self.read_batch(&of_query(batch))),
             KvQuery::Changes { prefix, after } => {
                 KvAnswer::Changes(self.changes.page(prefix, *after, &self.tuning))
             }
@@ -424,16 +439,15 @@ impl StateMachine for Kv {
     }
 
     fn generated_bytes(command: &KvCommand) -> u64 {
-        let KvCommand::Batch(batch) = command else { return 0 };
-        batch.iter().flat_map(|txn| &txn.ops).map(|op| op.padding() as u64).sum()
+        KvWrite::from(command.clone()).generated_bytes()
     }
 
     fn adds_data(command: &KvCommand) -> bool {
-        command.adds_data()
+        KvWrite::from(command.clone()).adds_data()
     }
 
     fn cancellation(command: &KvCommand) -> Option<KvCommand> {
-        Some(command.cancellation())
+        Some(growth::cancellation(command.key()))
     }
 
     fn is_cancelled(reply: &KvReply) -> bool {

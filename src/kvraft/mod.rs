@@ -4,6 +4,7 @@
 //! return. An operation that fails takes effect at most once.
 //!
 //! * `operation`: commands, queries and their results;
+//! * `write`: the same commands, as servers and clerks work on them;
 //! * [`Kv`] in `machine`: the map, a pure state machine;
 //! * `server_config`: the configuration of a server; `clerk`: the client. Both use [`crate::rsm`].
 //!
@@ -27,6 +28,7 @@ mod server_config;
 pub(crate) mod ticker;
 #[cfg(test)]
 mod txn_tests;
+pub(crate) mod write;
 
 pub use crate::rsm::{
     Bug, Consistency, Failure, Observation, Observer, Reads, ReplicaAnswer, RetryPolicy, Server,

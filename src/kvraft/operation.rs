@@ -3,9 +3,11 @@
 //! An absent key has version 0. An existing key has a value and a version, which starts at 1 and
 //! increases by 1 with every write. If a deleted key is written again, its version is 1 again.
 
+use super::write::KvWrite;
 use crate::rsm::machine::TooLarge;
+use crate::rsm::writes::LoggedWrite;
 use bytes::Bytes;
-use kvapi::{ChangePage, ClockTick, MAX_BATCH_BYTES, MAX_BATCH_OPS, Txn, TxnReply};
+use kvapi::{ChangePage, ClockTick, Txn, TxnReply};
 use labrpc::Tuning;
 use labrpc::settings;
 use serde::{Deserialize, Serialize};
@@ -54,7 +56,7 @@ pub enum KvCommand {
 }
 
 /// Stands for the key of a command without keys.
-static NO_KEY: Bytes = Bytes::new();
+pub(super) static NO_KEY: Bytes = Bytes::new();
 
 impl KvCommand {
     /// The key, or the first of several; empty if the command has none.
@@ -64,7 +66,7 @@ impl KvCommand {
             | KvCommand::Append { key, .. }
             | KvCommand::Delete { key }
             | KvCommand::Cas { key, .. } => key,
-            KvCommand::Batch(batch) => first_key(batch),
+            KvCommand::Batch(batch) => batch.iter().flat_map(Txn::keys).next().unwrap_or(&NO_KEY),
             KvCommand::Tick(_) => &NO_KEY,
         }
     }
@@ -73,49 +75,10 @@ impl KvCommand {
     ///
     /// # Errors
     /// [`TooLarge`] if a key exceeds [`MAX_KEY`], a value exceeds [`MAX_VALUE`], or a batch exceeds
-    /// [`MAX_BATCH_OPS`] or [`MAX_BATCH_BYTES`].
+    /// [`kvapi::MAX_BATCH_OPS`] or [`kvapi::MAX_BATCH_BYTES`].
     pub fn check(&self) -> Result<(), TooLarge> {
-        within(self.key(), MAX_KEY)?;
-        match self {
-            KvCommand::Put { value, .. } | KvCommand::Append { value, .. } => {
-                within(value, MAX_VALUE)
-            }
-            KvCommand::Cas { expect: Expect::Value(Some(expected)), value, .. } => {
-                within(expected, MAX_VALUE)?;
-                within(value, MAX_VALUE)
-            }
-            KvCommand::Cas { value, .. } => within(value, MAX_VALUE),
-            KvCommand::Batch(batch) => check_batch(batch),
-            KvCommand::Delete { .. } | KvCommand::Tick(_) => Ok(()),
-        }
+        KvWrite::from(self.clone()).check_size()
     }
-}
-
-/// The first key of a batch; empty if it has none.
-pub(crate) fn first_key(batch: &[Txn]) -> &Bytes {
-    batch.iter().flat_map(Txn::keys).next().unwrap_or(&NO_KEY)
-}
-
-/// Checks the size of a batch, and of its keys and values.
-pub(crate) fn check_batch(batch: &[Txn]) -> Result<(), TooLarge> {
-    // An empty transaction has a reply too.
-    at_most(batch.iter().map(|txn| txn.op_count().max(1)).sum(), MAX_BATCH_OPS)?;
-    for txn in batch {
-        txn.keys().try_for_each(|key| within(key, MAX_KEY))?;
-        let mut values = txn.ops.iter().filter_map(|op| op.kind.value());
-        values.try_for_each(|value| within(value, MAX_VALUE))?;
-    }
-    at_most(batch.iter().map(Txn::size).sum(), MAX_BATCH_BYTES)
-}
-
-/// Checks that a byte string is not longer than `limit`.
-pub(crate) fn within(bytes: &[u8], limit: usize) -> Result<(), TooLarge> {
-    at_most(bytes.len(), limit)
-}
-
-fn at_most(size: usize, limit: usize) -> Result<(), TooLarge> {
-    let (size, limit) = (size as u64, limit as u64);
-    if size > limit { Err(TooLarge { size, limit }) } else { Ok(()) }
 }
 
 /// The condition of a [`KvCommand::Cas`].
@@ -144,7 +107,7 @@ pub enum KvReply {
     /// [`crate::shardkv::Clerk::command_once`]).
     TokenReused,
     /// The replies to the first transactions of a batch, at least one. The store stops when these
-    /// replies contain [`MAX_BATCH_BYTES`] of values, and does not execute the other transactions.
+    /// replies contain [`kvapi::MAX_BATCH_BYTES`] of values, and does not execute the others.
     Batch(Vec<TxnReply>),
     /// For [`KvCommand::Tick`].
     Ticked,

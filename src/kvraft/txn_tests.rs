@@ -254,7 +254,7 @@ fn a_restored_store_equals_the_original() {
 #[test]
 fn the_zeros_of_a_small_command_count_towards_a_checkpoint() {
     let mut replica = Replica::<Kv>::new(ServiceConfig::default(), ServiceConfig::default());
-    let write = kvapi::internal::Action::SetRange { offset: 9_000, bytes: &"x".into() }.on("k");
+    let write = kvapi::ExtendedOp::SetRange { offset: 9_000, bytes: "x".into() }.on("k");
     let command = KvCommand::Batch(vec![write.into()]);
     let entry = LogCommand::Operate { session: SessionId(1), seq: 1, command };
     replica.apply(Index(2), &labgob::encode(&entry).unwrap());

@@ -18,6 +18,7 @@ use crate::kvraft::{Kv, KvAnswer, KvQuery};
 use crate::raft::{Entry, EntryId, Payload};
 use crate::rsm::download::Download;
 use crate::rsm::{Replica, Request, StateMachine};
+use crate::shardkv::machine::ShardKvMachine;
 use crate::shardkv::{self, GroupAnswer, GroupQuery, ShardKv};
 use crate::shardmaster::{GroupId, ShardConfig, ShardId};
 use bytes::Bytes;
@@ -136,7 +137,7 @@ impl ClusterProcedures<'_> {
             let query =
                 GroupQuery::Scan { shard: ShardId(u32::MAX), prefix: Bytes::new(), limit: 0 };
             let (env, request) = (self.env(), Request::LocalRead(query));
-            let answer = query_server::<ShardKv>(
+            let answer = query_server::<ShardKvMachine>(
                 &env,
                 server.id,
                 shardkv::KINDS.query,
@@ -188,7 +189,7 @@ impl ClusterProcedures<'_> {
         (group, shards): (GroupId, u32),
         server: NodeId,
         ends: LogPage,
-    ) -> Option<Replica<ShardKv>> {
+    ) -> Option<Replica<ShardKvMachine>> {
         let settings = self.0.group_settings(group, shards);
         let (mut replica, mut prev) = if ends.snapshot == EntryId::ZERO {
             (Replica::new(Default::default(), settings), EntryId::ZERO)

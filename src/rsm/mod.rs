@@ -7,6 +7,7 @@
 //! Read the files in this order:
 //!
 //! * `machine`: [`StateMachine`], the interface of a service;
+//! * `writes`: how the key/value stores gain commands, although their public types cannot;
 //! * `sessions`: [`Sessions`], duplicate detection (§8, thesis 6.3);
 //! * `replica`: [`Replica`], a state machine with its sessions, driven by the log;
 //! * `message`: requests and responses between clients and servers;
@@ -40,6 +41,7 @@ pub mod servers;
 pub(crate) mod sessions;
 pub mod snapshot_codec;
 pub mod storage;
+pub(crate) mod writes;
 
 pub use bugs::Bug;
 pub use clerk::{Failure, RetryPolicy, ServiceClerk};

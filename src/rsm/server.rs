@@ -15,9 +15,12 @@
 mod admission;
 mod checkpoints;
 mod encoding;
+pub(crate) mod parts;
 mod queues;
 mod reads;
 mod reconciling;
+
+pub use self::parts::{ServerConfig, ServerParts};
 
 use self::admission::Admission;
 use self::checkpoints::Checkpoints;
@@ -49,23 +52,6 @@ use std::task::{Context, Poll};
 
 /// The bytes of entries that a server applies in far less than a heartbeat.
 const QUICK_BYTES: usize = 1 << 20;
-
-/// The settings of one server of a service.
-pub trait ServerConfig {
-    type Machine: StateMachine;
-
-    /// Splits the settings into the parts that [`Server::boot`] starts.
-    fn into_parts(self, env: &Env) -> ServerParts<Self::Machine>;
-}
-
-/// What a server consists of.
-pub struct ServerParts<M: StateMachine> {
-    pub raft: raft::Config,
-    pub options: raft::DriverOptions,
-    pub service: ServiceConfig,
-    pub settings: M::Settings,
-    pub reconciler: Option<Box<dyn Reconciler<M>>>,
-}
 
 /// A running server of a service. Clones are handles to the same server.
 #[derive(Clone)]
@@ -100,14 +86,21 @@ impl Server {
         config: C,
         observer: Option<Observer>,
     ) -> Result<Server, raft::BootError> {
-        let ServerParts { raft, options, service: config, settings, reconciler } =
-            config.into_parts(&env);
-        let raft = raft::Config { snapshots_are_equal: C::Machine::HAS_EQUAL_SNAPSHOTS, ..raft };
+        config.boot_server(env, observer).await
+    }
+
+    async fn start<M: StateMachine>(
+        env: Env,
+        parts: ServerParts<M>,
+        observer: Option<Observer>,
+    ) -> Result<Server, raft::BootError> {
+        let ServerParts { raft, options, service: config, settings, reconciler } = parts;
+        let raft = raft::Config { snapshots_are_equal: M::HAS_EQUAL_SNAPSHOTS, ..raft };
         let has_lease = raft.lease.is_some();
         let (knows_members, chunk) = (!raft.membership.voters.is_empty(), raft.chunk);
         let (node, storage, initial) = Storage::boot(&env, (raft, options), config).await?;
         let diverted = Diverted::default();
-        let driver: Driver<C::Machine> = Driver {
+        let driver: Driver<M> = Driver {
             diverted: diverted.clone(),
             next_showing: queues::first_showing(&env),
             env: env.clone(),

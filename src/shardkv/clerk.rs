@@ -7,11 +7,14 @@
 mod scan;
 
 pub use self::scan::{ScanCursor, Scanned};
-use super::machine::ShardKv;
-use super::operation::{GroupAnswer, GroupCommand, GroupQuery, GroupReply, GroupStatus};
+use super::machine::ShardKvMachine;
+use super::operation::{GroupAnswer, GroupQuery, GroupReply, GroupStatus};
 use super::server_config::KINDS;
 use super::shard::Executed;
+use super::write::GroupWrite;
+use crate::compat::commands::to_query;
 use crate::kvraft;
+use crate::kvraft::write::{KvWrite, check_batch, first_key};
 use crate::rsm::clerk::{MAX_BACKOFF_FACTOR, lack_of_room};
 use crate::rsm::{
     self, Consistency, Failure, ReplicaAnswer, Request, Response, RetryPolicy, SessionId,
@@ -19,6 +22,7 @@ use crate::rsm::{
 };
 use crate::shardmaster::{self, ConfigNum, GroupId, ShardConfig, ShardId, ShardMaster, shard_of};
 use bytes::Bytes;
+use kvapi::internal::Transaction;
 use kvapi::{ChangePage, Txn, TxnReply};
 use labrpc::{Env, Event, Index, NodeId, Time};
 use std::collections::BTreeMap;
@@ -65,7 +69,7 @@ pub struct Clerk {
     /// that no longer serves the shard, so the next one first reads the configuration.
     config_is_doubtful: bool,
     /// A clerk for each contacted group, with the servers that it was created for.
-    groups: BTreeMap<GroupId, (Vec<NodeId>, rsm::ServiceClerk<ShardKv>)>,
+    groups: BTreeMap<GroupId, (Vec<NodeId>, rsm::ServiceClerk<ShardKvMachine>)>,
     /// See [`Clerk::avoid`].
     silent: Vec<NodeId>,
     session: Option<SessionId>,
@@ -123,8 +127,7 @@ impl Clerk {
         &mut self,
         command: kvraft::KvCommand,
     ) -> Result<(LogPosition, kvraft::KvReply), Failure> {
-        let key = command.key().clone();
-        self.operate(key, GroupCommand::Client(command)).await
+        self.run_write(command.into(), None).await
     }
 
     /// Like [`Clerk::command`], but does not execute the command if another clerk has executed it
@@ -136,17 +139,22 @@ impl Clerk {
         token: impl Into<Bytes>,
         command: kvraft::KvCommand,
     ) -> Result<(LogPosition, kvraft::KvReply), Failure> {
-        let key = command.key().clone();
-        self.operate(key, GroupCommand::ClientOnce { token: token.into(), command }).await
+        self.run_write(command.into(), Some(token.into())).await
     }
 
-    /// Executes a command for this key in the session of the clerk.
-    async fn operate(
+    /// [`Clerk::command`] or [`Clerk::command_once`], for any operations.
+    #[doc(hidden)]
+    pub async fn run_write(
         &mut self,
-        key: Bytes,
-        command: GroupCommand,
+        command: KvWrite,
+        token: Option<Bytes>,
     ) -> Result<(LogPosition, kvraft::KvReply), Failure> {
-        ShardKv::check_size(&command)?;
+        let key = command.key().clone();
+        let command = match token {
+            None => GroupWrite::Client(command),
+            Some(token) => GroupWrite::ClientOnce { token, command },
+        };
+        ShardKvMachine::check_size(&command)?;
         let deadline = self.env.now() + self.retry_policy.deadline;
         let target = || Target::Key(key.clone());
         if self.was_refused
@@ -162,12 +170,13 @@ impl Clerk {
         self.seq += 1;
         let request = Request::Operate { session, seq: self.seq, command };
         let mut answer = self.request(target(), &request, deadline).await?;
-        if let Some((cancel, refusal)) = lack_of_room::cancellation::<ShardKv>(&request, &answer.1)
+        if let Some((cancel, refusal)) =
+            lack_of_room::cancellation::<ShardKvMachine>(&request, &answer.1)
         {
             self.was_refused = true;
             let cancelled = Box::pin(self.request(target(), &cancel, deadline)).await;
             let (group, response) = cancelled.or(Err(Failure::Unknown))?;
-            answer = (group, lack_of_room::outcome::<ShardKv>(response, refusal));
+            answer = (group, lack_of_room::outcome::<ShardKvMachine>(response, refusal));
         }
         match answer {
             (_, Response::Done { index, reply: GroupReply::Done(Executed { group, reply }) }) => {
@@ -260,14 +269,23 @@ impl Clerk {
         &mut self,
         batch: Vec<Txn>,
     ) -> Result<(LogPosition, Vec<TxnReply>), Failure> {
-        if batch.iter().all(Txn::is_read_only) {
-            kvraft::operation::check_batch(&batch)?;
-            let target = Target::Key(kvraft::operation::first_key(&batch).clone());
-            let (position, answer) = self.query(target, GroupQuery::Batch(batch)).await?;
+        self.run_batch(batch.into_iter().map(Transaction::from).collect()).await
+    }
+
+    /// Like [`Clerk::transact`], for any operations.
+    #[doc(hidden)]
+    pub async fn run_batch(
+        &mut self,
+        batch: Vec<Transaction>,
+    ) -> Result<(LogPosition, Vec<TxnReply>), Failure> {
+        if batch.iter().all(Transaction::is_read_only) {
+            check_batch(&batch)?;
+            let target = Target::Key(first_key(&batch).clone());
+            let (position, answer) = self.query(target, GroupQuery::Batch(to_query(batch))).await?;
             let kvraft::KvAnswer::Batch(replies) = answer else { return Err(Failure::Unknown) };
             return Ok((position, replies));
         }
-        match self.command(kvraft::KvCommand::Batch(batch)).await? {
+        match self.run_write(KvWrite::Batch(batch), None).await? {
             (position, kvraft::KvReply::Batch(replies)) => Ok((position, replies)),
             _ => Err(Failure::Unknown),
         }
@@ -310,8 +328,12 @@ impl Clerk {
     /// # Panics
     /// If `servers` is empty.
     pub async fn status(&mut self, servers: Vec<NodeId>) -> Result<GroupStatus, Failure> {
-        let mut clerk =
-            rsm::ServiceClerk::<ShardKv>::new(self.env.clone(), servers, KINDS, self.retry_policy);
+        let mut clerk = rsm::ServiceClerk::<ShardKvMachine>::new(
+            self.env.clone(),
+            servers,
+            KINDS,
+            self.retry_policy,
+        );
         match clerk.query(GroupQuery::Status).await? {
             (_, GroupAnswer::Status(status)) => Ok(status),
             _ => Err(Failure::Unknown),
@@ -361,7 +383,7 @@ impl Clerk {
     async fn request(
         &mut self,
         target: Target,
-        request: &Request<GroupCommand, GroupQuery>,
+        request: &Request<GroupWrite, GroupQuery>,
         deadline: Time,
     ) -> Result<(GroupId, GroupResponse), Failure> {
         // The caller of a scan cannot know how large a page is.
@@ -489,7 +511,7 @@ impl Clerk {
     fn route(
         &mut self,
         target: &Target,
-    ) -> Option<(GroupId, &mut rsm::ServiceClerk<ShardKv>, u32)> {
+    ) -> Option<(GroupId, &mut rsm::ServiceClerk<ShardKvMachine>, u32)> {
         let config = self.older.as_ref().or(self.config.as_ref())?;
         let shard = match target {
             Target::Key(key) => shard_of(key, config.shards.len() as u32),

@@ -4,10 +4,11 @@
 use super::bugs::Bug;
 use super::clerk::{self, Clerk, ReplicaRead};
 use super::migration::Timing;
-use super::operation::{GroupCommand, GroupQuery};
+use super::operation::GroupQuery;
 use super::server_config::{GroupConfig, KINDS, MIGRATION_KINDS, digest_of_snapshot};
 use super::settings::GroupSettings;
-use crate::kvraft::lab::{of_batch, only, to_call, to_command, txn_reply, write_reply};
+use super::write::GroupWrite;
+use crate::kvraft::lab::{only, to_calls, to_command, txn_reply, write_reply};
 use crate::kvraft::operation::KvCommand;
 use crate::operations;
 use crate::raft::{BootError, Node};
@@ -18,11 +19,12 @@ use crate::shardmaster::lab::ControllerClerk;
 use crate::shardmaster::{self, GroupId, ShardId};
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use kvapi::{ClockTick, Txn};
+use kvapi::ClockTick;
+use kvapi::internal::Transaction;
 use labrpc::settings;
 use labrpc::{Env, Kind, NodeId, Time};
 use sim_model::history::{Call, Reply};
-use sim_model::internal::OperatedCluster;
+use sim_model::internal::{LoggedCall, OperatedCluster};
 use sim_model::plan::Knobs;
 use sim_model::system::controller::{Controller, ControllerSystem};
 use sim_model::system::kv::{
@@ -148,33 +150,23 @@ impl KvSystem for ShardlabShards {
     }
 
     fn decode_command(&self, group: u32, bytes: &[u8]) -> Option<LoggedOperation> {
-        // The controller's commands might decode as commands of the store.
-        if group == MASTER {
-            return None;
-        }
-        match labgob::decode(bytes) {
-            Ok(LogCommand::Operate { session, seq, command: GroupCommand::Client(command) }) => {
-                let (id, call) = ([session.0, seq], to_call(command)?);
-                Some(LoggedOperation { id, call, has_receipt: false })
-            }
-            Ok(LogCommand::Operate {
-                command: GroupCommand::ClientOnce { token, command },
-                ..
-            }) => {
-                // No serial number is that high.
-                let id = [digest::of(&(command.key(), token)), u64::MAX];
-                Some(LoggedOperation { id, call: to_call(command)?, has_receipt: true })
-            }
-            _ => None,
-        }
+        only(self.decode_calls(group, bytes))?.into_operation()
     }
 
-    fn decode_batch(&self, group: u32, bytes: &[u8]) -> Vec<LoggedOperation> {
+    fn decode_calls(&self, group: u32, bytes: &[u8]) -> Vec<LoggedCall> {
+        // The controller's commands might decode as commands of the store.
+        if group == MASTER {
+            return Vec::new();
+        }
         match labgob::decode(bytes) {
-            Ok(LogCommand::Operate { session, seq, command: GroupCommand::Client(command) })
-                if group != MASTER =>
-            {
-                of_batch([session.0, seq], command)
+            Ok(LogCommand::Operate { session, seq, command: GroupWrite::Client(command) }) => {
+                to_calls([session.0, seq], command, false)
+            }
+            Ok(LogCommand::Operate {
+                command: GroupWrite::ClientOnce { token, command }, ..
+            }) => {
+                // No serial number is that high.
+                to_calls([digest::of(&(command.key(), token)), u64::MAX], command, true)
             }
             _ => Vec::new(),
         }
@@ -182,7 +174,7 @@ impl KvSystem for ShardlabShards {
 
     fn decode_ticks(&self, group: u32, bytes: &[u8]) -> Vec<(Option<u32>, ClockTick)> {
         match labgob::decode(bytes) {
-            Ok(LogCommand::Sessionless(GroupCommand::Ticks(ticks))) if group != MASTER => {
+            Ok(LogCommand::Sessionless(GroupWrite::Ticks(ticks))) if group != MASTER => {
                 ticks.into_iter().map(|(shard, tick)| (Some(shard.0), tick)).collect()
             }
             _ => Vec::new(),
@@ -244,12 +236,13 @@ impl KvClerk for LabClerk {
 
     fn call_batch(
         &mut self,
-        batch: Vec<Txn>,
+        batch: Vec<Transaction>,
         deadline: Time,
     ) -> BoxFuture<'_, Result<Vec<ClerkReply>, CallError>> {
         Box::pin(async move {
             self.set_deadline(deadline);
-            let (at, replies) = self.clerk.transact(batch).await.map_err(adapter::to_call_error)?;
+            let (at, replies) =
+                self.clerk.run_batch(batch).await.map_err(adapter::to_call_error)?;
             let reply = |reply| ClerkReply { reply, positions: vec![to_position(at)] };
             Ok(replies.into_iter().map(Reply::Txn).map(reply).collect())
         })

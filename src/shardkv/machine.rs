@@ -23,25 +23,32 @@
 //! group records where they are, because every group adopts every configuration. The next owner
 //! fetches them from there.
 
+mod commands;
 mod owned;
 
 use super::bugs::bug;
 use super::digest_table::DigestTable;
 use super::moving::{Frozen, Incoming};
 use super::operation::{GroupAnswer, GroupCommand, GroupQuery, GroupReply, GroupStatus};
-use super::receipts::MAX_TOKEN;
 use super::settings::GroupSettings;
 use super::shard::{Shard, ShardSource};
+use super::write::GroupWrite;
+use crate::compat::commands::of_query;
 use crate::engine::table::AnyTable;
-use crate::kvraft::machine::{ClockStatus, Kv};
+use crate::kvraft::growth;
+use crate::kvraft::machine::ClockStatus;
 use crate::kvraft::operation as kv;
 use crate::rsm::digest;
 use crate::rsm::machine::{Malformed, StateMachine, TooLarge};
 use crate::rsm::sessions::{ApplyOutcome, SessionId};
 use crate::rsm::snapshot_codec as codec;
+use crate::rsm::writes::{AppliesWrites, LoggedWrite, WithWrites};
 use crate::shardmaster::types::{ConfigNum, GroupId, ShardConfig, ShardId, shard_of};
 use labrpc::{Event, Index, ShardChange, Tuning};
 use std::collections::BTreeMap;
+
+/// The machine of a server.
+pub type ShardKvMachine = WithWrites<ShardKv>;
 
 /// The state of a group.
 #[derive(Clone, Debug)]
@@ -380,22 +387,7 @@ impl StateMachine for ShardKv {
     }
 
     fn apply(&mut self, _: Index, command: &GroupCommand) -> GroupReply {
-        match command {
-            // A client's command needs a session and goes through `apply_once`.
-            GroupCommand::Client(_) | GroupCommand::ClientOnce { .. } => GroupReply::Changed(false),
-            GroupCommand::AdoptConfig(config) => GroupReply::Changed(self.adopt(config)),
-            GroupCommand::InstallPiece { shard, config, offset, total, piece } => {
-                GroupReply::Changed(self.install(*shard, *config, *offset, *total, piece))
-            }
-            GroupCommand::DeleteFrozenCopy { shard, config } => self.delete(*shard, *config),
-            GroupCommand::ConfirmDeletion { shard, config } => {
-                GroupReply::Changed(self.awaiting_delete.remove(&(*shard, *config)).is_some())
-            }
-            GroupCommand::Ticks(ticks) => {
-                self.tick(ticks);
-                GroupReply::Changed(true)
-            }
-        }
+        self.apply_write(&command.clone().into())
     }
 
     fn apply_once(
@@ -405,15 +397,7 @@ impl StateMachine for ShardKv {
         seq: u64,
         command: &GroupCommand,
     ) -> ApplyOutcome<GroupReply> {
-        match command.of_client() {
-            Some((command, token)) => self.execute(
-                index,
-                (session, seq),
-                (command, if bug!(self, TokenIgnored) { None } else { token }),
-            ),
-            // Clients must not send the group's own commands.
-            None => ApplyOutcome::Refused(GroupReply::Changed(false)),
-        }
+        self.apply_write_once(index, (session, seq), &command.clone().into())
     }
 
     fn cached_reply(
@@ -423,25 +407,11 @@ impl StateMachine for ShardKv {
         command: &GroupCommand,
         is_leader: bool,
     ) -> Option<ApplyOutcome<GroupReply>> {
-        let Some((command, _)) = command.of_client() else {
-            return Some(ApplyOutcome::Refused(GroupReply::Changed(false)));
-        };
-        let shard = self.shard_of(command.key());
-        match self.refusal(shard) {
-            None => Some(
-                self.owned.rows().get(&shard)?.cached_reply(session, seq)?.map(GroupReply::Done),
-            ),
-            // An optimization: it keeps most commands for other groups out of the log. `execute`
-            // rejects the rest.
-            Some(refusal) if is_leader && !bug!(self, WriteRevivesDeletedShard) => {
-                Some(ApplyOutcome::Refused(refusal))
-            }
-            Some(_) => None,
-        }
+        self.cached_outcome((session, seq), &command.clone().into(), is_leader)
     }
 
     fn is_idempotent(command: &GroupCommand) -> bool {
-        matches!(command, GroupCommand::DeleteFrozenCopy { .. })
+        GroupWrite::from(command.clone()).is_idempotent()
     }
 
     fn take_events(&mut self) -> Vec<Event> {
@@ -464,7 +434,7 @@ impl StateMachine for ShardKv {
                 let (prefix, after) = (prefix.clone(), after.clone());
                 self.read(*shard, &kv::KvQuery::ScanAfter { prefix, after, limit: *limit })
             }
-            GroupQuery::Batch(batch) => self.read_batch(batch),
+            GroupQuery::Batch(batch) => self.read_batch(&of_query(batch)),
             GroupQuery::Changes { shard, prefix, after } => {
                 self.read(*shard, &kv::KvQuery::Changes { prefix: prefix.clone(), after: *after })
             }
@@ -570,12 +540,11 @@ impl StateMachine for ShardKv {
     }
 
     fn generated_bytes(command: &GroupCommand) -> u64 {
-        command.of_client().map_or(0, |(command, _)| Kv::generated_bytes(command))
+        GroupWrite::from(command.clone()).generated_bytes()
     }
 
     fn adds_data(command: &GroupCommand) -> bool {
-        matches!(command, GroupCommand::InstallPiece { .. })
-            || command.of_client().is_some_and(|(command, _)| command.adds_data())
+        GroupWrite::from(command.clone()).adds_data()
     }
 
     fn part_sizes(&self) -> Vec<(u32, u64)> {
@@ -585,7 +554,9 @@ impl StateMachine for ShardKv {
     }
 
     fn cancellation(command: &GroupCommand) -> Option<GroupCommand> {
-        command.of_client().map(|(command, _)| GroupCommand::Client(command.cancellation()))
+        command
+            .of_client()
+            .map(|(command, _)| GroupCommand::Client(growth::cancellation(command.key())))
     }
 
     fn is_cancelled(reply: &GroupReply) -> bool {
@@ -593,8 +564,6 @@ impl StateMachine for ShardKv {
     }
 
     fn check_size(command: &GroupCommand) -> Result<(), TooLarge> {
-        let Some((command, token)) = command.of_client() else { return Ok(()) };
-        token.map_or(Ok(()), |token| kv::within(token, MAX_TOKEN))?;
-        command.check()
+        GroupWrite::from(command.clone()).check_size()
     }
 }

@@ -7,6 +7,7 @@
 //! takes effect exactly once, even if its shard moves at the same time.
 //!
 //! * `operation`: commands and queries of a group, and their results;
+//! * `write`: the same commands, as servers and clerks work on them;
 //! * `shard`: [`Shard`], keys with their client sessions, which move together;
 //! * `receipts`: [`Receipts`], which detect a command that several clients have sent;
 //! * `machine`: [`ShardKv`], the state machine of a group;
@@ -35,6 +36,7 @@ mod reconciler;
 mod server_config;
 pub(crate) mod settings;
 pub(crate) mod shard;
+pub(crate) mod write;
 
 pub use crate::rsm::{Consistency, Failure, Observation, Observer, Reads, RetryPolicy, Server};
 pub use bugs::Bug;

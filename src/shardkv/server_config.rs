@@ -1,12 +1,13 @@
 //! The configuration of a group's server.
 
 use super::bugs::Bug;
-use super::machine::ShardKv;
+use super::machine::{ShardKv, ShardKvMachine};
 use super::migration::{Migration, Timing};
 use super::reconciler::GroupReconciler;
 use super::settings::GroupSettings;
 use crate::kvraft::ticker::Ticker;
 use crate::raft::{self, DriverOptions};
+use crate::rsm::server::parts::{Booting, boot_with_writes};
 use crate::rsm::{self, Kinds, Malformed, Replica, ServerConfig, ServerParts};
 use crate::shardmaster::types::GroupId;
 use labrpc::{Env, Kind};
@@ -67,6 +68,10 @@ impl ServerConfig for GroupConfig {
         let reconciler = GroupReconciler { migration, ticker: Ticker::new(env.clone(), service) };
         ServerParts { raft, options, service, settings, reconciler: Some(Box::new(reconciler)) }
     }
+
+    fn boot_server(self, env: Env, observer: Option<rsm::Observer>) -> Booting {
+        boot_with_writes(self.into_parts(&env), env, observer)
+    }
 }
 
 /// The digest of the state in a snapshot, as in [`rsm::Observation`].
@@ -74,7 +79,7 @@ impl ServerConfig for GroupConfig {
 /// # Errors
 /// [`Malformed`] if the content is not a snapshot of a group.
 pub fn digest_of_snapshot(content: &[u8]) -> Result<u64, Malformed> {
-    Replica::<ShardKv>::digest_of_snapshot(content)
+    Replica::<ShardKvMachine>::digest_of_snapshot(content)
 }
 
 #[cfg(test)]

@@ -3,7 +3,8 @@
 use labrpc::sim::SimDuration;
 use serde_json::{Value, json};
 use shardlab::suites::{kvraft, shardkv};
-use sim::plan::{ExtendedCall, KvOp, Plan, ReadMode, Selector};
+use sim::internal::PlannedCall;
+use sim::plan::{KvOp, Plan, ReadMode, Selector};
 use sim::runner::Record;
 use sim::scenario::Origin;
 use sim::testing::execute_plan;
@@ -63,7 +64,7 @@ fn a_pipeline_that_no_connection_would_accept_is_refused() {
         (json!([{ "mget": ["k".repeat(251)] }]), "251 bytes in a text"),
     ] {
         let call = json!({ "pipeline": { "via": "redis", "steps": steps } });
-        assert!(ExtendedCall::parse(&call).unwrap_err().contains(error), "{error}");
+        assert!(PlannedCall::parse(&call).unwrap_err().contains(error), "{error}");
     }
 }
 

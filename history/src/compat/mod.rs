@@ -3,4 +3,5 @@
 
 #[doc(hidden)]
 pub mod api;
+mod calls;
 pub(crate) mod files;

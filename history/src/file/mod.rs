@@ -4,7 +4,7 @@
 //! values before it began. [`HistoryFile::read`] takes the likeliest meaning, and lists the others
 //! as [doubts](Doubt). A verdict is certain only if these have the same one.
 
-mod builder;
+pub(crate) mod builder;
 mod contents;
 mod doubts;
 mod entries;
@@ -17,18 +17,13 @@ mod shape;
 #[cfg(test)]
 mod tests;
 
+pub use builder::OpenHistory;
 pub use contents::{Doubt, DoubtTopic, HistoryError, HistoryFile};
 pub use micro::{MicroOp, MicroTxns, TxnWorkload, ValueLabels};
 pub use options::{EventOrder, HistoryOptions};
 
-use crate::{compat, version};
-use builder::HistoryBuilder;
-use entries::EntryStream;
-use shape::FileShape;
-use std::io::{self, BufRead};
-
-/// Opens a history as UTF-8, each time from its start.
-pub type OpenHistory<'s> = dyn Fn() -> io::Result<Box<dyn BufRead + 's>> + 's;
+use crate::ParseError;
+use builder::read_file;
 
 impl HistoryFile {
     /// Reads JSON objects or EDN maps, one after the other or in an array.
@@ -39,22 +34,12 @@ impl HistoryFile {
         open: &OpenHistory<'_>,
         options: &HistoryOptions,
     ) -> Result<HistoryFile, HistoryError> {
-        let entries = || open().map(|source| EntryStream::new(source, options.memory / 6));
-        let shape = FileShape::of(entries()?, options);
-        let read = |has_named_faults| {
-            HistoryBuilder::new(options, shape, has_named_faults).read(entries()?)
-        };
-        let error = match read(false) {
-            Err(HistoryError::Invalid(error)) => HistoryError::Invalid(error),
-            result => return result,
-        };
-        // Another version of the format may be the reason. Only then is a second pass worthwhile.
-        let (mut entries, mut faults) = (entries()?, compat::files::NamedFaults::default());
-        while let Some((place, entry)) = entries.next_entry()? {
-            version::check(&entry).map_err(|why| place.error(why))?;
-            faults.observe(&entry);
-        }
-        if faults.are_present() { read(true) } else { Err(error) }
+        let mut file = read_file(open, options)?;
+        file.table.move_into(&mut file.history);
+        let Some(newer) = file.table.first() else { return Ok(file) };
+        let place = format!("invocation {}", newer.0 - file.initial_writes + 1);
+        let why = "only `check-history` supports this transaction".into();
+        Err(HistoryError::Invalid(ParseError { place, why }))
     }
 
     /// The line of an event, or its position in the array, from 0.

@@ -4,6 +4,7 @@
 use super::contents::{Doubt, DoubtTopic, HistoryFile};
 use super::micro::{MicroOp, TxnWorkload, ValueLabels};
 use super::options::HistoryOptions;
+use crate::view::{HistoryView, OperationView};
 use crate::{Call, Expect, Key, Operation, Outcome, Reply, Value, quoted};
 use kvapi::TxnReply;
 use kvapi::internal::Action;
@@ -90,8 +91,8 @@ impl HistoryFile {
 
     fn each_use(&self, visit: &mut dyn FnMut(&Operation, Key, ValueUse)) {
         let Some(txns) = &self.txns else {
-            for operation in &self.history.operations {
-                uses(operation, &mut |key, used| visit(operation, key.clone(), used));
+            for operation in HistoryView::from(self).operations() {
+                uses(operation, &mut |key, used| visit(&operation, key.clone(), used));
             }
             return;
         };
@@ -120,9 +121,9 @@ fn reply(operation: &Operation) -> Option<(&Reply, u64)> {
     if let Outcome::Ok { reply, at } = &operation.outcome { Some((reply, at.nth)) } else { None }
 }
 
-fn uses(operation: &Operation, visit: &mut dyn FnMut(&Key, ValueUse)) {
-    let key = operation.call.key();
-    match (&operation.call, reply(operation).map(|(reply, _)| reply)) {
+fn uses(operation: OperationView<'_>, visit: &mut dyn FnMut(&Key, ValueUse)) {
+    let key = operation.key();
+    match (&operation.call, reply(&operation).map(|(reply, _)| reply)) {
         (_, Some(Reply::Value { value, .. } | Reply::CasFailed { value, .. })) => {
             visit(key, ValueUse::Saw(value.clone()));
         }
@@ -138,17 +139,17 @@ fn uses(operation: &Operation, visit: &mut dyn FnMut(&Key, ValueUse)) {
         }
         (Call::Append { .. }, _) => visit(key, ValueUse::Changed),
         (Call::Delete { .. }, _) => visit(key, ValueUse::Deleted),
-        (Call::Txn(txn), reply) => {
-            for (nth, op) in txn.ops.iter().enumerate() {
+        (Call::Txn(_), reply) => {
+            for (nth, op) in operation.txn().iter().flat_map(|txn| &txn.ops).enumerate() {
                 if let Some(Reply::Txn(TxnReply::Committed(results))) = reply
                     && let Some(value) = results.get(nth).and_then(|result| result.value.clone())
                 {
                     visit(&op.key, ValueUse::Saw(Some(value)));
                 }
-                match op.action() {
+                match op.action {
                     Action::Read => {}
                     Action::Delete => visit(&op.key, ValueUse::Deleted),
-                    Action::Set { value, .. } => visit(&op.key, ValueUse::Wrote(value.clone())),
+                    Action::Set { ref value, .. } => visit(&op.key, ValueUse::Wrote(value.clone())),
                     _ => visit(&op.key, ValueUse::Changed),
                 }
             }

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::{History, ObjectModel};
+use std::io;
 use std::io::{BufReader, Read};
 
 fn read(text: &str) -> Result<History, String> {

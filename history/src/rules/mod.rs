@@ -10,8 +10,7 @@ mod slots;
 
 pub use decimal::add_decimals;
 pub use operations::{
-    ClearedStore, action_of, charged_bytes, cleared_store, condition_of, extended_op, keys_of,
-    only_reads, plain_op, written_bytes,
+    ClearedStore, charged_bytes, cleared_store, keys_of, only_reads, plain_op, written_bytes,
 };
 pub use slots::shard_of_key;
 

@@ -1,58 +1,44 @@
-//! Converts between an [`Action`] and the fields of a [`TxnOp`], which logs and messages contain.
+//! The form of a [`KeyOp`] in logs, messages and digests.
 //!
-//! Programs match on [`OpKind`], so it cannot gain a variant. An extended operation is stored as a
-//! `Prepend` that expects a version which no key reaches. A store that does not know this would
-//! misread the transaction, so a sender must ask first
+//! An operation is stored as its fields, except for the five that release 0.1.2 has added. That
+//! release reads each of them as a `Prepend` that expects a version which no key reaches, so they
+//! cannot have a condition. No further operation gets such a form
 //! (`docs/internals/decisions/0020-extended-operations.md`).
 
 use crate::action::{Action, Requirement};
-use crate::txn::{OpKind, Precondition, TxnOp};
+use crate::transaction::KeyOp;
+use crate::txn::Precondition;
 use bytes::Bytes;
+use serde::de::Error;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use std::hash::{Hash, Hasher};
 
 /// The first 3 bytes of the version. A tag of 1 byte and a number of 4 bytes follow.
 const MARK: u64 = 0xff_6f_70;
 
-impl Action<'_> {
-    /// The operation on this key, without a condition, that returns no value.
-    pub fn on(self, key: impl Into<Bytes>) -> TxnOp {
-        let plain = |kind| (kind, Precondition::Always);
-        // Logs contain the tags, so they never change.
-        let tagged = |tag: u64, number: u32, bytes| {
-            let version = (MARK << 40) | (tag << 32) | u64::from(number);
-            (OpKind::Prepend(bytes), Precondition::Version(version))
-        };
-        let long = |number: u64| Bytes::copy_from_slice(&number.to_be_bytes());
-        let (kind, condition) = match self {
-            Action::Read => plain(OpKind::Read),
-            Action::Set { value, flags, ttl } => {
-                plain(OpKind::Set { value: value.clone(), flags, ttl })
-            }
-            Action::Append(bytes) => plain(OpKind::Append(bytes.clone())),
-            Action::Prepend(bytes) => plain(OpKind::Prepend(bytes.clone())),
-            Action::Delete => plain(OpKind::Delete),
-            Action::Touch(ttl) => plain(OpKind::Touch(ttl)),
-            Action::Incr(by) => plain(OpKind::Incr(by)),
-            Action::IncrUnsigned(by) => plain(OpKind::IncrUnsigned(by)),
-            Action::DecrUnsigned(by) => plain(OpKind::DecrUnsigned(by)),
-            Action::Require { test, next } => match test {
-                Requirement::Absent => tagged(0, next, Bytes::new()),
-                Requirement::Present => tagged(1, next, Bytes::new()),
-                Requirement::Equal(value) => tagged(2, next, value),
-                Requirement::Unequal(value) => tagged(3, next, value),
-                Requirement::TtlBelow(millis) => tagged(4, next, long(millis)),
-                Requirement::TtlAbove(millis) => tagged(5, next, long(millis)),
-            },
-            Action::SetRange { offset, bytes } => tagged(6, offset, bytes.clone()),
-            Action::AddDecimal(amount) => tagged(7, 0, amount.clone()),
-            Action::CopyPrevious => tagged(8, 0, Bytes::new()),
-            Action::Clear { shards, listed } => tagged(9, shards, long(listed)),
-        };
-        TxnOp::new(key, kind).only_if(condition)
-    }
+/// The version and the bytes of the `Prepend` that stands for an operation of release 0.1.2.
+fn encode(action: &Action) -> Option<(u64, Bytes)> {
+    let long = |number: u64| Bytes::copy_from_slice(&number.to_be_bytes());
+    let (tag, number, bytes) = match *action {
+        Action::Require { ref test, next } => match test {
+            Requirement::Absent => (0, next, Bytes::new()),
+            Requirement::Present => (1, next, Bytes::new()),
+            Requirement::Equal(value) => (2, next, value.clone()),
+            Requirement::Unequal(value) => (3, next, value.clone()),
+            Requirement::TtlBelow(millis) => (4, next, long(*millis)),
+            Requirement::TtlAbove(millis) => (5, next, long(*millis)),
+        },
+        Action::SetRange { offset, ref bytes } => (6, offset, bytes.clone()),
+        Action::AddDecimal(ref amount) => (7, 0, amount.clone()),
+        Action::CopyPrevious => (8, 0, Bytes::new()),
+        Action::Clear { shards, listed } => (9, shards, long(listed)),
+        _ => return None,
+    };
+    Some(((MARK << 40) | (tag << 32) | u64::from(number), bytes))
 }
 
 /// The extended operation that a `Prepend` with this condition stands for, if there is one.
-fn decode(bytes: &Bytes, condition: Precondition) -> Option<Action<'_>> {
+fn decode(bytes: &Bytes, condition: Precondition) -> Option<Action> {
     let version = match condition {
         Precondition::Version(version) if version >> 40 == MARK => version,
         _ => return None,
@@ -67,57 +53,81 @@ fn decode(bytes: &Bytes, condition: Precondition) -> Option<Action<'_>> {
         3 => require(Requirement::Unequal(bytes.clone())),
         4 => require(Requirement::TtlBelow(long()?)),
         5 => require(Requirement::TtlAbove(long()?)),
-        6 => Action::SetRange { offset: number, bytes },
-        7 => Action::AddDecimal(bytes),
+        6 => Action::SetRange { offset: number, bytes: bytes.clone() },
+        7 => Action::AddDecimal(bytes.clone()),
         8 => Action::CopyPrevious,
         9 if number > 0 => Action::Clear { shards: number, listed: long()? },
         _ => return None,
     })
 }
 
-impl TxnOp {
-    #[doc(hidden)]
-    #[inline]
-    pub fn action(&self) -> Action<'_> {
-        match &self.kind {
-            OpKind::Read => Action::Read,
-            OpKind::Set { value, flags, ttl } => Action::Set { value, flags: *flags, ttl: *ttl },
-            OpKind::Append(bytes) => Action::Append(bytes),
-            OpKind::Prepend(bytes) => {
-                decode(bytes, self.condition).unwrap_or(Action::Prepend(bytes))
+impl Action {
+    /// Whether the operation can have a condition.
+    pub fn takes_condition(&self) -> bool {
+        encode(self).is_none()
+    }
+}
+
+impl KeyOp {
+    /// The operation that is stored in place of this one, if they differ.
+    pub(super) fn stand_in(&self) -> Option<KeyOp> {
+        let (version, bytes) = match (&self.action, self.condition) {
+            (action, Precondition::Always) => encode(action)?,
+            // A user has chosen a marked version. No key reaches the last version either.
+            (Action::Prepend(bytes), condition) if decode(bytes, condition).is_some() => {
+                (u64::MAX, bytes.clone())
             }
-            OpKind::Delete => Action::Delete,
-            OpKind::Touch(ttl) => Action::Touch(*ttl),
-            OpKind::Incr(by) => Action::Incr(*by),
-            OpKind::IncrUnsigned(by) => Action::IncrUnsigned(*by),
-            OpKind::DecrUnsigned(by) => Action::DecrUnsigned(*by),
-        }
+            _ => return None,
+        };
+        let (condition, action) = (Precondition::Version(version), Action::Prepend(bytes));
+        Some(KeyOp { key: self.key.clone(), condition, action, ..*self })
     }
 
-    /// What must hold for [`TxnOp::action`] to take effect.
-    #[doc(hidden)]
-    #[inline]
-    pub fn precondition(&self) -> Precondition {
-        if self.action().is_extended() { Precondition::Always } else { self.condition }
+    /// The operation that this stored one stands for.
+    pub(super) fn decoded(self) -> KeyOp {
+        if let Action::Prepend(bytes) = &self.action
+            && let Some(action) = decode(bytes, self.condition)
+        {
+            return KeyOp { condition: Precondition::Always, action, ..self };
+        }
+        self
     }
 
-    /// The operation that the fields say, for one whose version a user has chosen. If that version
-    /// is an encoding, another one that no key reaches replaces it.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn literal(self) -> TxnOp {
-        if self.action().is_extended() {
-            self.only_if(Precondition::Version(u64::MAX))
-        } else {
-            self
+    fn fields(&self) -> (&Bytes, Precondition, &Action, bool) {
+        (&self.key, self.condition, &self.action, self.returns_value)
+    }
+}
+
+impl Serialize for KeyOp {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.stand_in().as_ref().unwrap_or(self).fields().serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for KeyOp {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<KeyOp, D::Error> {
+        let (key, condition, action, returns_value) = Deserialize::deserialize(deserializer)?;
+        // Release 0.1.2 would skip an entry with this form, so no server may accept it.
+        if encode(&action).is_some() {
+            return Err(D::Error::custom(
+                "this operation must be a `Prepend`, without a condition",
+            ));
         }
+        Ok(KeyOp { key, condition, action, returns_value }.decoded())
+    }
+}
+
+/// A shard stores the hashes of commands in its receipts.
+impl Hash for KeyOp {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.stand_in().as_ref().unwrap_or(self).fields().hash(state);
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ExtendedOp;
+    use crate::{ExtendedOp, OpKind, TxnOp};
 
     #[test]
     fn each_operation_keeps_the_encoding_that_logs_contain() {
@@ -140,11 +150,13 @@ mod tests {
             let encoded = TxnOp::new("k", OpKind::Prepend(bytes.into())).only_if(version);
             assert_eq!(op.clone().on("k"), encoded);
             assert_eq!(encoded.extended(), Some(op));
-            assert_eq!(encoded.action().on("k"), encoded);
-            assert_eq!(encoded.precondition(), Precondition::Always);
-            let literal = encoded.clone().literal();
-            assert_eq!(literal.action(), Action::Prepend(&bytes.into()));
-            assert_eq!(literal.precondition(), Precondition::Version(u64::MAX));
+            let decoded = KeyOp::from(encoded.clone());
+            assert_eq!(decoded.condition, Precondition::Always);
+            assert_eq!(decoded.into_released().as_ref(), Some(&encoded));
+            let literal = KeyOp::literal(encoded.clone());
+            assert_eq!(literal.action, Action::Prepend(bytes.into()));
+            let never = encoded.clone().only_if(Precondition::Version(u64::MAX));
+            assert_eq!(literal.into_released(), Some(never));
             // Clients of HTTP choose the version of a write.
             assert_eq!(TxnOp { kind: OpKind::set(bytes), ..encoded }.extended(), None);
         }

@@ -2,3 +2,4 @@
 
 mod encoding;
 pub(crate) mod extended;
+mod released;

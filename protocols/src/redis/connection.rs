@@ -18,7 +18,8 @@ use crate::bugs::bug;
 use crate::{Backend, BackendError, Connection, Flow, Permission, TxnFuture};
 use bytes::{Bytes, BytesMut};
 use futures::future::BoxFuture;
-use kvapi::{MAX_VALUE, OpKind, Txn, TxnOp, TxnReply};
+use kvapi::internal::{Action, KeyOp, Transaction};
+use kvapi::{MAX_VALUE, TxnReply};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -50,13 +51,13 @@ enum SubmittedRequest {
 }
 
 impl SubmittedRequest {
-    fn new(txn: Txn, awaited: AwaitedReply, backend: &dyn Backend) -> SubmittedRequest {
+    fn new(txn: Transaction, awaited: AwaitedReply, backend: &dyn Backend) -> SubmittedRequest {
         match awaited {
             // `admit` has refused the commands that must not be split.
             AwaitedReply::Command(form) if spans_shards(&txn, backend) => {
                 SubmittedRequest::Split(SplitCommand::submit(txn, backend), form)
             }
-            _ => SubmittedRequest::Whole(backend.submit(txn), awaited),
+            _ => SubmittedRequest::Whole(backend.submit_transaction(txn), awaited),
         }
     }
 
@@ -87,7 +88,7 @@ enum AwaitedReply {
 enum RequestEffect {
     /// Nothing: the reply is written.
     Replied,
-    Submit(Txn, AwaitedReply),
+    Submit(Transaction, AwaitedReply),
     Query(KeyspaceQuery),
     Close,
 }
@@ -212,7 +213,7 @@ fn start(
 }
 
 fn submit(Translation { ops, form }: Translation) -> RequestEffect {
-    RequestEffect::Submit(Txn { guards: Vec::new(), ops }, AwaitedReply::Command(form))
+    RequestEffect::Submit(Transaction { guards: Vec::new(), ops }, AwaitedReply::Command(form))
 }
 
 /// Replies with an error that also dooms the current transaction.
@@ -366,8 +367,8 @@ fn watch(keys: &[&[u8]], call: &mut LocalCall<'_, '_>) -> Result<RequestEffect, 
         .and_then(|()| watched.check_room(keys.len()))
         .inspect_err(|_| watched.is_incomplete = true)?;
     let keys: Vec<_> = keys.iter().copied().map(Bytes::copy_from_slice).collect();
-    let ops = keys.iter().map(|key| TxnOp::new(key.clone(), OpKind::Read)).collect();
-    Ok(RequestEffect::Submit(Txn { guards: Vec::new(), ops }, AwaitedReply::Watch(keys)))
+    let ops = keys.iter().map(|key| KeyOp::new(key.clone(), Action::Read)).collect();
+    Ok(RequestEffect::Submit(Transaction { guards: Vec::new(), ops }, AwaitedReply::Watch(keys)))
 }
 
 fn exec(call: &mut LocalCall<'_, '_>) -> Result<RequestEffect, ErrorLine> {

@@ -6,6 +6,7 @@ use crate::cluster::registry::{NodeInfo, Registry};
 use crate::cluster::rollout::{self, RolloutGate};
 use bytes::Bytes;
 use labrpc::net::Host;
+use shardlab::internal::KvWrite;
 use shardlab::kvraft::{KvCommand, KvReply};
 use shardlab::rsm::Failure;
 use shardlab::shardmaster::{GroupId, ShardId};
@@ -61,11 +62,17 @@ impl Client {
         command: KvCommand,
         token: Option<Bytes>,
     ) -> Result<KvReply, ClientError> {
+        self.run_write(command.into(), token).await
+    }
+
+    /// Like [`Client::execute`], for any operations.
+    pub(crate) async fn run_write(
+        &self,
+        command: KvWrite,
+        token: Option<Bytes>,
+    ) -> Result<KvReply, ClientError> {
         let mut clerk = self.take_clerk(Purpose::Write);
-        let outcome = match token {
-            None => clerk.command(command).await,
-            Some(token) => clerk.command_once(token, command).await,
-        };
+        let outcome = clerk.run_write(command, token).await;
         drop(clerk);
         if matches!(outcome, Err(Failure::Unavailable)) && self.has_no_groups().await {
             return Err(ClientError::NoOwner);

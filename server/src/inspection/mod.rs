@@ -17,6 +17,7 @@ use bytes::Bytes;
 use labrpc::Index;
 use labrpc::persister::{self, RecoveryError};
 use shardlab::engine::{Checkpoint, Engine, EngineError, Label, MemoryEngine};
+use shardlab::internal::ShardKvMachine;
 use shardlab::raft::{EntryId, Payload, Saved, storage};
 use shardlab::rsm::storage::engine_file;
 use shardlab::rsm::{Replica, ServiceConfig, StateMachine};
@@ -317,7 +318,7 @@ fn service_state(
         }
         NodeRole::Group(group) => {
             let settings = group_settings(group, node.shards);
-            let replica = replay::<ShardKv>(settings, checkpoint, saved, until)?;
+            let replica = replay::<ShardKvMachine>(settings, checkpoint, saved, until)?;
             let keys = if with_keys { keys_of(replica.machine()) } else { Vec::new() };
             (replica.machine().status().into(), keys)
         }

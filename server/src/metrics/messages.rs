@@ -140,7 +140,7 @@ fn of_change(reply: MasterReply) -> &'static str {
     }
 }
 
-/// The start of a [`shardkv::GroupCommand`]. Clients send only the first and the last variant.
+/// The start of a `GroupWrite`. Clients send only the first and the last variant.
 #[derive(Deserialize)]
 enum StoreCommand {
     Client(StoreWrite),
@@ -152,7 +152,7 @@ enum StoreCommand {
     ClientOnce((Bytes, StoreWrite)),
 }
 
-/// The start of a [`shardlab::kvraft::KvCommand`].
+/// The start of a `KvWrite`.
 #[derive(Deserialize)]
 enum StoreWrite {
     Put,

@@ -54,5 +54,13 @@ pub mod lin;
 pub mod serializability;
 mod watch;
 
+/// For the packages of shardlab. These items may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::levels::view::check_levels_of_view;
+    pub use crate::lin::hints::{ExecutedCall, check_hinted};
+    pub use crate::lin::view::{check_store, check_view};
+}
+
 pub use history;
 pub use watch::SearchWatch;

@@ -1,6 +1,7 @@
 //! A history as a timeline, for the page of `check-history`.
 
-use history::{History, OpId, Outcome, request_and_reply};
+use history::internal::{HistoryView, operation_text};
+use history::{History, OpId, Outcome};
 use sim_check::lin::Verdict;
 use sim_check::serializability::{TxnCheck, TxnVerdict, txn_name};
 use sim_oracle::all_checks;
@@ -66,8 +67,12 @@ fn lanes(
 
 /// The operations and faults of a history, with its verdict.
 pub fn to_timeline(title: &str, history: &History, verdict: &Verdict) -> Timeline {
+    timeline_of(title, history.into(), verdict)
+}
+
+pub(crate) fn timeline_of(title: &str, view: HistoryView<'_>, verdict: &Verdict) -> Timeline {
     let (mut timeline, spans) =
-        lanes(title, history, &|nth| request_and_reply(&history.operations[nth]));
+        lanes(title, view.history, &|nth| operation_text(view.operation(OpId(nth))));
     timeline.is_checked = verdict.is_ok();
     if let Verdict::Violated(window) = verdict {
         let check = all_checks()

@@ -33,7 +33,7 @@ pub struct PlanBuilder {
     /// Whether the system names the message kinds of its requests.
     knows_requests: bool,
     settings: Vec<&'static str>,
-    /// Whether plans may contain a [`sim_model::plan::ExtendedCall`].
+    /// Whether plans may contain a [`sim_model::internal::PlannedCall`].
     #[doc(hidden)]
     pub has_extended_ops: bool,
     classes: Vec<MessageClass>,

@@ -19,6 +19,7 @@ pub use history;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::plan::cluster_procedure::ClusterProcedure;
+    pub use crate::plan::extended::PlannedCall;
     pub use crate::plan::lock_delay::{LockDelay, LockPlace};
     pub use crate::plan::operator::{
         MoveFailure, Operator, OperatorCommand, Procedure, RingProcedure,
@@ -27,6 +28,7 @@ pub mod internal {
     pub use crate::plan::spec::NEWEST_FORMAT;
     pub use crate::plan::spec::RunSpec;
     pub use crate::system::code::{CodeAct, CodeEvent, CodeObserver, CodeRemark};
+    pub use crate::system::logged_call::LoggedCall;
     pub use crate::system::operated_cluster::{
         ClusterCall, ClusterFiles, ClusterListing, ClusterResult, ClusterStep, OperatedCluster,
         WATCH_BOUND, WATCH_PROGRESS, WatcherStep,
@@ -37,5 +39,6 @@ pub mod internal {
     };
     pub use crate::system::operations::{MachineChange, Machines, ProcedureFailure};
     pub use crate::system::user_program::UserProgram;
+    pub use history::internal::KvCall;
     pub use history::internal::escaped;
 }

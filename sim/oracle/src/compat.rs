@@ -1,4 +1,5 @@
-//! The names that methods, constants and variants have in release 220e376.
+//! The names that methods, constants and variants have in release 220e376, and the methods that
+//! take the released [`Call`].
 
 // Constants and functions stand in for renamed variants.
 #![allow(non_snake_case, non_upper_case_globals)]
@@ -12,7 +13,7 @@ use history::Call;
 use labrpc::sim::{EventTime, NodeSet, View};
 use labrpc::{Event, Index, Members, NodeId, ShardChange, Term, Time};
 use sim_model::system::controller::{ControllerRequest, ObservedConfig};
-use sim_model::system::kv::LogPosition;
+use sim_model::system::kv::{ClerkReply, LogPosition, LoggedOperation};
 
 #[doc(hidden)]
 impl Configuration {
@@ -282,5 +283,53 @@ impl Ownership {
     #[deprecated(note = "use `find_unfinished_move`")]
     pub fn unsettled(&self) -> Option<String> {
         self.find_unfinished_move()
+    }
+}
+
+#[doc(hidden)]
+impl Oracles {
+    pub fn operation_executed(
+        &mut self,
+        stamp: EventTime,
+        group: GroupIndex,
+        index: Index,
+        entry: &LoggedOperation,
+    ) -> Option<Violation> {
+        self.call_executed(stamp, group, index, &entry.clone().into())
+    }
+
+    pub fn has_executed(&self, group: GroupIndex, index: Index, entry: &LoggedOperation) -> bool {
+        self.has_executed_call(group, index, &entry.clone().into())
+    }
+
+    pub fn operation_refused(
+        &self,
+        stamp: EventTime,
+        group: GroupIndex,
+        index: Index,
+        call: &Call,
+    ) -> Option<Violation> {
+        self.call_refused(stamp, group, index, &call.clone().into())
+    }
+
+    pub fn operation_invoked(&mut self, client: u32, call: &Call) {
+        self.call_invoked(client, &call.clone().into());
+    }
+
+    pub fn operation_completed(
+        &mut self,
+        stamp: EventTime,
+        client: u32,
+        call: &Call,
+        reply: &ClerkReply,
+    ) -> Option<Violation> {
+        self.call_completed(stamp, client, &call.clone().into(), reply)
+    }
+}
+
+#[doc(hidden)]
+impl ServiceMarks {
+    pub fn completed(&mut self, client: u32, call: &Call, answer: &ClerkReply) {
+        self.call_completed(client, &call.clone().into(), answer);
     }
 }

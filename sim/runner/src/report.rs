@@ -2,8 +2,10 @@
 
 use super::recording::Recording;
 use history::History;
+use history::internal::HistoryView;
 use labrpc::{Event, Time};
 use serde::{Deserialize, Serialize};
+use sim_check::internal::check_store;
 use sim_check::lin::{self, Verdict};
 use sim_model::system::Wording;
 use sim_oracle::Violation;
@@ -126,9 +128,8 @@ impl RunReport {
     /// before the history is checked, so this function may have to search.
     fn conflict(&self) -> Vec<u64> {
         let applies = self.recording.as_ref().is_some_and(Recording::promises_linearizability);
-        let search = || {
-            applies.then(|| lin::check(&self.history, &lin::Kv, lin::Limits { memory: 16 << 20 }))
-        };
+        let search =
+            || applies.then(|| check_store(history_of(self), lin::Limits { memory: 16 << 20 }));
         let Some(Verdict::Violated(window)) = self.linearizability.clone().or_else(search) else {
             return Vec::new();
         };
@@ -157,6 +158,14 @@ impl RunReport {
             waived: self.waived.clone(),
             not_checked: self.not_checked.iter().map(ToString::to_string).collect(),
         }
+    }
+}
+
+/// The history of a recorded run, with all its transactions.
+pub fn history_of(report: &RunReport) -> HistoryView<'_> {
+    HistoryView {
+        history: &report.history,
+        txns: report.recording.as_ref().map(|it| &it.newer_txns),
     }
 }
 

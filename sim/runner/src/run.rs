@@ -144,6 +144,7 @@ fn report(spec: &RunSpec, omitted: Vec<&'static str>, finished: Finished<Notes>)
     if let Some(recording) = &mut ledger.recording {
         recording.waiver_scopes = summary.waiver_scopes;
     }
+    let history = ledger.take_history();
     RunReport {
         suite: plan.suite.clone(),
         scenario: plan.scenario.clone(),
@@ -169,7 +170,7 @@ fn report(spec: &RunSpec, omitted: Vec<&'static str>, finished: Finished<Notes>)
         servers: plan.server_count(),
         shards: summary.shards,
         recording: ledger.recording.take(),
-        history: ledger.take_history(),
+        history,
         linearizability: ledger.linearizability.take(),
     }
 }

@@ -1,7 +1,8 @@
 //! The lists in a plan from which shrinking removes elements.
 
 use super::fairness::FairnessGuard;
-use crate::plan::{Action, Condition, ExtendedCall, KvOp, Op, Plan, PlannedTxn, Step, Trigger};
+use crate::internal::PlannedCall;
+use crate::plan::{Action, Condition, KvOp, Op, Plan, PlannedTxn, Step, Trigger};
 use std::ops::Range;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -158,7 +159,7 @@ fn keep_clients(plan: &mut Plan, kept: &[bool]) {
 /// Calls a function with each transaction of a plan.
 fn pipeline_steps(op: &Op) -> usize {
     let Op::Kv { op: KvOp::Custom(custom), .. } = op else { return 0 };
-    let Ok(ExtendedCall::Pipeline(pipeline)) = ExtendedCall::parse(custom) else { return 0 };
+    let Ok(PlannedCall::Pipeline(pipeline)) = PlannedCall::parse(custom) else { return 0 };
     pipeline.steps.len()
 }
 
@@ -168,12 +169,12 @@ fn keep_pipeline_steps(plan: &mut Plan, stays: &mut impl FnMut() -> bool) {
         client.ops.retain_mut(|op| {
             let Op::Kv { op, .. } = op else { return true };
             let KvOp::Custom(custom) = op else { return true };
-            let Ok(ExtendedCall::Pipeline(mut pipeline)) = ExtendedCall::parse(custom) else {
+            let Ok(PlannedCall::Pipeline(mut pipeline)) = PlannedCall::parse(custom) else {
                 return true;
             };
             pipeline.steps.retain(|_| stays());
             let has_steps = !pipeline.steps.is_empty();
-            *op = ExtendedCall::Pipeline(pipeline).to_op();
+            *op = PlannedCall::Pipeline(pipeline).to_op();
             has_steps
         });
     }

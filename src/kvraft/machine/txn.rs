@@ -4,18 +4,15 @@
 
 use super::Kv;
 use crate::kvraft::change_log::KindRef;
-use crate::kvraft::operation::check_batch;
+use crate::kvraft::write::check_batch;
 use crate::rsm::bugs::bug;
 use bytes::Bytes;
-use kvapi::internal::Action;
-use kvapi::{
-    KeyInfo, MAX_BATCH_BYTES, MAX_VALUE, OpKind, OpResult, OpStatus, Precondition, Ttl, Txn, TxnOp,
-    TxnReply,
-};
+use kvapi::internal::{Action, KeyOp, Transaction};
+use kvapi::{KeyInfo, MAX_BATCH_BYTES, MAX_VALUE, OpResult, OpStatus, Precondition, Ttl, TxnReply};
 
 impl Kv {
     /// Executes transactions in order, until their replies are large enough.
-    pub(super) fn execute_batch(&mut self, batch: &[Txn]) -> Vec<TxnReply> {
+    pub(super) fn execute_batch(&mut self, batch: &[Transaction]) -> Vec<TxnReply> {
         if batch.len() > 1 {
             self.map.preload(batch.iter().filter_map(|txn| Some(&txn.ops.first()?.key)), |it| {
                 it.value()
@@ -45,7 +42,7 @@ impl Kv {
                     result.status = OpStatus::ConditionFailed;
                 } else if result.status == OpStatus::Done {
                     result.status = self.execute(op, &txn.ops[..nth], txn);
-                    if let Action::Require { next, .. } = op.action()
+                    if let Action::Require { next, .. } = op.action
                         && result.status != OpStatus::Done
                     {
                         resume = (nth + 1).saturating_add(next as usize);
@@ -58,7 +55,7 @@ impl Kv {
 
     /// Like [`Kv::execute_batch`], but every operation counts as a read. Runs no transaction of a
     /// batch that exceeds a limit, because the reply might not fit into a message.
-    pub(super) fn read_batch(&self, batch: &[Txn]) -> Vec<TxnReply> {
+    pub(crate) fn read_batch(&self, batch: &[Transaction]) -> Vec<TxnReply> {
         if check_batch(batch).is_err() {
             return Vec::new();
         }
@@ -71,16 +68,16 @@ impl Kv {
         })
     }
 
-    fn guards_hold(&self, txn: &Txn) -> bool {
+    fn guards_hold(&self, txn: &Transaction) -> bool {
         let revision = |key| self.slot(key).map_or(0, |slot| slot.revision);
         txn.guards.iter().all(|guard| revision(&guard.key) == guard.revision)
     }
 
     /// Reads the key of an operation and tests its condition.
-    fn examine(&self, op: &TxnOp) -> OpResult {
+    fn examine(&self, op: &KeyOp) -> OpResult {
         let slot = self.slot(&op.key);
         let slot = slot.as_deref();
-        let holds = match op.precondition() {
+        let holds = match op.condition {
             Precondition::Always => true,
             Precondition::Absent => slot.is_none(),
             Precondition::Present => slot.is_some(),
@@ -104,22 +101,22 @@ impl Kv {
     }
 
     /// Executes an operation whose condition holds. It follows the `earlier` operations of `txn`.
-    fn execute(&mut self, op: &TxnOp, earlier: &[TxnOp], txn: &Txn) -> OpStatus {
+    fn execute(&mut self, op: &KeyOp, earlier: &[KeyOp], txn: &Transaction) -> OpStatus {
         let key = &op.key;
         let done_if = |holds| if holds { OpStatus::Done } else { OpStatus::ConditionFailed };
-        match op.action() {
+        match op.action {
             Action::Read => {}
             Action::Delete
             | Action::Set { ttl: Ttl::Millis(0), .. }
             | Action::Touch(Ttl::Millis(0)) => _ = self.remove(key, KindRef::Delete),
-            Action::Set { value, flags, ttl } => _ = self.set(key, value, flags, ttl),
-            Action::Append(more) | Action::Prepend(more)
+            Action::Set { ref value, flags, ttl } => _ = self.set(key, value, flags, ttl),
+            Action::Append(ref more) | Action::Prepend(ref more)
                 if self.size_after_adding(key, more) > MAX_VALUE =>
             {
                 return OpStatus::ValueTooLarge;
             }
-            Action::Append(more) => _ = self.append(key, more),
-            Action::Prepend(more) => self.prepend(key, more),
+            Action::Append(ref more) => _ = self.append(key, more),
+            Action::Prepend(ref more) => self.prepend(key, more),
             Action::Touch(ttl) => self.touch(key, ttl),
             Action::Incr(by) => {
                 let add = |number: i64| number.checked_add(by).map(i128::from);
@@ -131,9 +128,9 @@ impl Kv {
             Action::DecrUnsigned(by) => {
                 return self.count(key, parse_unsigned, |n| Some(n.saturating_sub(by).into()));
             }
-            Action::Require { test, .. } => return done_if(self.meets(key, &test)),
-            Action::SetRange { offset, bytes } => return self.set_range(key, offset, bytes),
-            Action::AddDecimal(amount) => return self.add_decimal(key, amount),
+            Action::Require { ref test, .. } => return done_if(self.meets(key, test)),
+            Action::SetRange { offset, ref bytes } => return self.set_range(key, offset, bytes),
+            Action::AddDecimal(ref amount) => return self.add_decimal(key, amount),
             Action::CopyPrevious => {
                 return done_if(earlier.last().and_then(|it| self.copy(&it.key, key)).is_some());
             }
@@ -163,7 +160,10 @@ impl Kv {
 
 /// Runs transactions until their replies contain [`MAX_BATCH_BYTES`] of values. A reply must fit
 /// into one message, and the session keeps a copy.
-fn run_batch(batch: &[Txn], mut run: impl FnMut(&Txn) -> TxnReply) -> Vec<TxnReply> {
+fn run_batch(
+    batch: &[Transaction],
+    mut run: impl FnMut(&Transaction) -> TxnReply,
+) -> Vec<TxnReply> {
     let (mut replies, mut size) = (Vec::with_capacity(batch.len()), 0);
     for txn in batch {
         if size >= MAX_BATCH_BYTES {
@@ -179,11 +179,11 @@ fn run_batch(batch: &[Txn], mut run: impl FnMut(&Txn) -> TxnReply) -> Vec<TxnRep
 }
 
 /// Runs the operations of a transaction, except those whose values no longer fit into the reply.
-fn run_ops(txn: &Txn, mut run: impl FnMut(usize, &TxnOp) -> OpResult) -> TxnReply {
+fn run_ops(txn: &Transaction, mut run: impl FnMut(usize, &KeyOp) -> OpResult) -> TxnReply {
     let mut size = 0;
     let results = txn.ops.iter().enumerate().map(|(nth, op)| {
         if op.returns_value && size >= MAX_BATCH_BYTES {
-            let read = run(nth, &TxnOp::new(op.key.clone(), OpKind::Read));
+            let read = run(nth, &KeyOp::new(op.key.clone(), Action::Read));
             // A key that does not exist adds no value to the reply.
             if read.before.is_some() {
                 return OpResult { status: OpStatus::ReplyTooLarge, ..read };

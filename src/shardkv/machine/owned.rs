@@ -4,6 +4,7 @@
 use super::ShardKv;
 use crate::kvraft::machine::ClockStatus;
 use crate::kvraft::operation as kv;
+use crate::kvraft::write::{KvWrite, first_key};
 use crate::rsm::config::ServiceConfig;
 use crate::rsm::machine::StateMachine;
 use crate::rsm::sessions::{ApplyOutcome, SessionId};
@@ -13,7 +14,8 @@ use crate::shardkv::settings::GroupSettings;
 use crate::shardkv::shard::Shard;
 use crate::shardmaster::types::{ShardConfig, ShardId};
 use bytes::Bytes;
-use kvapi::{ClockTick, Txn};
+use kvapi::ClockTick;
+use kvapi::internal::Transaction;
 use labrpc::Index;
 
 impl ShardKv {
@@ -70,15 +72,15 @@ impl ShardKv {
         &mut self,
         index: Index,
         by: (SessionId, u64),
-        (command, token): (&kv::KvCommand, Option<&Bytes>),
+        (command, token): (&KvWrite, Option<&Bytes>),
     ) -> ApplyOutcome<GroupReply> {
         let shard = self.shard_of(command.key());
         match command {
-            kv::KvCommand::Batch(batch) if !self.is_within(shard, batch) => {
+            KvWrite::Batch(batch) if !self.is_within(shard, batch) => {
                 return ApplyOutcome::Refused(GroupReply::CrossShard);
             }
             // Only the leader may advance the clock.
-            kv::KvCommand::Tick(_) => return ApplyOutcome::Refused(GroupReply::Changed(false)),
+            KvWrite::Tick(_) => return ApplyOutcome::Refused(GroupReply::Changed(false)),
             _ => {}
         }
         if bug!(self, WriteRevivesDeletedShard) && !self.owned.rows().contains_key(&shard) {
@@ -89,7 +91,7 @@ impl ShardKv {
             None => {
                 let events = &mut self.events;
                 let outcome = self.owned.change(&shard, |owned| {
-                    let outcome = owned.apply_once(at, by, max_sessions, command, token);
+                    let outcome = owned.execute_once(at, by, max_sessions, command, token);
                     events.extend(owned.take_events(shard));
                     outcome
                 });
@@ -97,7 +99,7 @@ impl ShardKv {
                 outcome.expect("`refusal` checked that the shard is owned").map(GroupReply::Done)
             }
             Some(_) if bug!(self, ServeAfterHandoff) && !self.owned.rows().contains_key(&shard) => {
-                let outcome = Shard::empty().apply_once(at, by, max_sessions, command, token);
+                let outcome = Shard::empty().execute_once(at, by, max_sessions, command, token);
                 outcome.map(GroupReply::Done)
             }
             Some(refusal) => ApplyOutcome::Refused(refusal),
@@ -116,22 +118,30 @@ impl ShardKv {
             {
                 GroupAnswer::Found(Shard::empty().kv.query(query))
             }
-            (Some(GroupReply::NotReady { config }), _) => GroupAnswer::NotReady { config },
+            (refusal, _) => self.refused_read(refusal),
+        }
+    }
+
+    fn refused_read(&self, refusal: Option<GroupReply>) -> GroupAnswer {
+        match refusal {
+            Some(GroupReply::NotReady { config }) => GroupAnswer::NotReady { config },
             _ => GroupAnswer::WrongGroup { config: self.current.num, shards: self.shard_count() },
         }
     }
 
-    pub(super) fn read_batch(&self, batch: &[Txn]) -> GroupAnswer {
-        let shard = self.shard_of(kv::first_key(batch));
-        if self.is_within(shard, batch) {
-            self.read(shard, &kv::KvQuery::Batch(batch.to_vec()))
-        } else {
-            GroupAnswer::CrossShard
+    pub(super) fn read_batch(&self, batch: &[Transaction]) -> GroupAnswer {
+        let shard = self.shard_of(first_key(batch));
+        match (self.refusal(shard), self.owned.rows().get(&shard)) {
+            _ if !self.is_within(shard, batch) => GroupAnswer::CrossShard,
+            (None, Some(owned)) => {
+                GroupAnswer::Found(kv::KvAnswer::Batch(owned.kv.read_batch(batch)))
+            }
+            (refusal, _) => self.refused_read(refusal),
         }
     }
 
-    fn is_within(&self, shard: ShardId, batch: &[Txn]) -> bool {
-        batch.iter().flat_map(Txn::keys).all(|key| self.shard_of(key) == shard)
+    fn is_within(&self, shard: ShardId, batch: &[Transaction]) -> bool {
+        batch.iter().flat_map(Transaction::keys).all(|key| self.shard_of(key) == shard)
     }
 
     // --- expiry

@@ -3,11 +3,12 @@
 use super::Timing;
 use crate::rsm::{Request, Response, ServiceClerk};
 use crate::shardkv::bugs::bug;
-use crate::shardkv::machine::ShardKv;
-use crate::shardkv::operation::{GroupAnswer, GroupCommand, GroupQuery, GroupReply};
+use crate::shardkv::machine::ShardKvMachine;
+use crate::shardkv::operation::{GroupAnswer, GroupQuery, GroupReply};
 use crate::shardkv::server_config::MIGRATION_KINDS;
 use crate::shardkv::settings::{GroupSettings, MAX_PIECE};
 use crate::shardkv::shard::ShardSource;
+use crate::shardkv::write::GroupWrite;
 use crate::shardmaster::{self, ShardId, ShardMaster};
 use bytes::Bytes;
 use labrpc::{Env, Event, NodeId, Time};
@@ -26,7 +27,7 @@ const MISSING_REPORT_AFTER: u32 = 7;
 pub struct SourceClient {
     pub env: Env,
     pub config: GroupSettings,
-    pub clerk: ServiceClerk<ShardKv>,
+    pub clerk: ServiceClerk<ShardKvMachine>,
     /// Asked for the new servers of the source group if the old ones do not answer.
     pub master: ServiceClerk<ShardMaster>,
     pub source: ShardSource,
@@ -78,7 +79,7 @@ impl SourceClient {
 
     /// Repeats the delete command until the source acknowledges it.
     pub async fn delete(&mut self, shard: ShardId) {
-        let command = GroupCommand::DeleteFrozenCopy { shard, config: self.source.config };
+        let command = GroupWrite::DeleteFrozenCopy { shard, config: self.source.config };
         loop {
             match self.clerk.apply_idempotent(command.clone()).await {
                 Ok((_, GroupReply::Changed(_))) => return,

@@ -10,6 +10,7 @@ use super::gauge::peak_memory_of;
 use super::tape::Tape;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use shardlab::internal::{GroupWrite, KvWrite};
 use shardlab::raft::message::Message;
 use shardlab::raft::storage::Record;
 use shardlab::rsm::{LogCommand, Request, Response};
@@ -22,9 +23,12 @@ type Case = (&'static str, fn(&mut Tape<'_>));
 const CASES: [Case; 11] = [
     ("a message of Raft", check::<Message>),
     ("a record of Raft", check::<Record>),
-    ("a request to kvraft", check::<Request<kvraft::KvCommand, kvraft::KvQuery>>),
+    (
+        "a request to kvraft",
+        check_as::<Request<kvraft::KvCommand, kvraft::KvQuery>, Request<KvWrite, kvraft::KvQuery>>,
+    ),
     ("a response of kvraft", check::<Response<kvraft::KvReply, kvraft::KvAnswer>>),
-    ("a command of kvraft", check::<LogCommand<kvraft::KvCommand>>),
+    ("a command of kvraft", check_as::<LogCommand<kvraft::KvCommand>, LogCommand<KvWrite>>),
     (
         "a request to shardmaster",
         check::<Request<shardmaster::MasterCommand, shardmaster::MasterQuery>>,
@@ -34,9 +38,15 @@ const CASES: [Case; 11] = [
         check::<Response<shardmaster::MasterReply, shardmaster::ShardConfig>>,
     ),
     ("a command of shardmaster", check::<LogCommand<shardmaster::MasterCommand>>),
-    ("a request to shardkv", check::<Request<shardkv::GroupCommand, shardkv::GroupQuery>>),
+    (
+        "a request to shardkv",
+        check_as::<
+            Request<shardkv::GroupCommand, shardkv::GroupQuery>,
+            Request<GroupWrite, shardkv::GroupQuery>,
+        >,
+    ),
     ("a response of shardkv", check::<Response<shardkv::GroupReply, shardkv::GroupAnswer>>),
-    ("a command of shardkv", check::<LogCommand<shardkv::GroupCommand>>),
+    ("a command of shardkv", check_as::<LogCommand<shardkv::GroupCommand>, LogCommand<GroupWrite>>),
 ];
 
 /// Checks the properties for one input.
@@ -55,17 +65,27 @@ pub fn bound(bytes: usize) -> usize {
 }
 
 fn check<T: DeserializeOwned + Serialize + PartialEq + Debug>(tape: &mut Tape<'_>) {
+    check_as::<T, T>(tape);
+}
+
+/// A client sends a `T`, and a server decodes it as an `S`.
+fn check_as<T, S>(tape: &mut Tape<'_>)
+where
+    T: DeserializeOwned + Serialize + PartialEq + Debug,
+    S: DeserializeOwned + Serialize + PartialEq + Debug,
+{
     if tape.below(4) == 0 {
-        return settles::<T>(&tape.all());
+        return settles::<S>(&tape.all());
     }
     let value: T = draw(tape);
     let mut bytes = labgob::encode(&value).expect("generated values are small");
     assert_eq!(labgob::decode::<T>(&bytes).expect("the value was just encoded"), value);
-    let cut = labgob::decode::<T>(&bytes[..bytes.len() - 1]);
+    labgob::decode::<S>(&bytes).expect("a server reads what a client writes");
+    let cut = labgob::decode::<S>(&bytes[..bytes.len() - 1]);
     assert!(cut.is_err(), "{value:?} decodes to {cut:?} without its last byte");
     let other = labgob::encode(&draw::<T>(tape)).expect("generated values are small");
     tape.damage(&mut bytes, &other);
-    settles::<T>(&bytes);
+    settles::<S>(&bytes);
 }
 
 /// Checks the properties of arbitrary bytes.

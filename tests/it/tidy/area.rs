@@ -71,7 +71,7 @@ const AREAS: &[Area] = &[
         ..AROUND
     },
     Area {
-        places: &["src/compat/incarnation.rs", "src/compat/ring_ids.rs"],
+        places: &["src/compat/commands.rs", "src/compat/incarnation.rs", "src/compat/ring_ids.rs"],
         may_name: &["labgob", "labrpc", "shardlab"],
         world: World::Pure,
         ..INSIDE

@@ -6,9 +6,11 @@ use proc_macro2::{Delimiter, TokenStream, TokenTree};
 use syn::{ImplItem, Item, Visibility};
 
 /// The code that decides what a store must do.
-const CHECKS: [&str; 6] = [
+const CHECKS: [&str; 8] = [
+    "history/src/call.rs",
     "history/src/lib.rs",
     "history/src/rules/",
+    "history/src/view.rs",
     "sim/check/src/",
     "sim/model/src/system/",
     "sim/oracle/src/",
@@ -18,10 +20,13 @@ const CHECKS: [&str; 6] = [
 const STORES: [&str; 4] = ["src/", "kvapi/src/", "protocols/src/", "server/src/"];
 /// Tells the checks the shard of a key, by their own rule.
 const ADAPTER: &str = "src/shardkv/lab.rs";
+/// Prints a transaction, and decides nothing.
+const TEXT: &str = "transaction_text";
 /// Methods that other types have too. They count only on these receivers.
-const COMMON: [(&str, &str); 5] = [
+const COMMON: [(&str, &str); 6] = [
     ("keys", "txn"),
     ("value", "kind"),
+    ("value", "action"),
     ("covers", "clear"),
     ("size", "txn"),
     ("has_extended_ops", "txn"),
@@ -80,12 +85,12 @@ fn method_calls(tokens: TokenStream, shared: &[SharedItem], found: &mut Vec<(usi
         let list = Vec::from_iter(arguments.stream());
         let parts = list.split(|it| matches!(it, TokenTree::Punct(mark) if mark.as_char() == ','));
         let arity = Some(parts.filter(|part| !part.is_empty()).count());
-        let is_other =
-            |(common, own): &(&str, &str)| name == common && receiver.to_string() != *own;
+        let receivers = Vec::from_iter(COMMON.iter().filter(|(common, _)| name == common));
         if dot.as_char() == '.'
             && arguments.delimiter() == Delimiter::Parenthesis
             && shared.iter().any(|it| *name == it.name && it.arity == arity)
-            && !COMMON.iter().any(is_other)
+            && (receivers.is_empty()
+                || receivers.iter().any(|(_, own)| receiver.to_string() == *own))
         {
             found.push((name.span().start().line, name.to_string()));
         }
@@ -107,7 +112,8 @@ fn uses(source: &Source, shared: &[SharedItem]) -> Vec<String> {
     for path in &code.paths {
         let [.., owner, name] = &path.segments[..] else { continue };
         let is_shared = shared.iter().any(|it| it.owner == *owner && it.name == *name);
-        let is_rule = path.text().contains("history::internal") && source.path != ADAPTER;
+        let is_rule =
+            path.text().contains("history::internal") && name != TEXT && source.path != ADAPTER;
         if (is_in(&CHECKS) && is_shared) || (is_in(&STORES) && is_rule) {
             found.push((path.line, path.text()));
         }

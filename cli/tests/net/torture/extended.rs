@@ -5,8 +5,7 @@
 
 use super::text_client::{done, ended, found, resp, text};
 use bytes::Bytes;
-use kvapi::internal::Action;
-use kvapi::{OpKind, OpResult, OpStatus, Requirement, Ttl, TxnOp};
+use kvapi::{ExtendedOp, OpKind, OpResult, OpStatus, Requirement, Ttl, TxnOp};
 use labrpc::Rng;
 use sim::history::ReportedKey;
 
@@ -39,10 +38,10 @@ pub fn draw(rng: &mut Rng, keys: [Bytes; 4], word: Bytes) -> Vec<TxnOp> {
             TxnOp::new(spare, OpKind::set(next)),
         ],
         7 => {
-            vec![on_lock(OpKind::Read), Action::CopyPrevious.on(spare), on_lock(OpKind::Delete)]
+            vec![on_lock(OpKind::Read), ExtendedOp::CopyPrevious.on(spare), on_lock(OpKind::Delete)]
         }
-        8 => vec![Action::SetRange { offset: rng.below(3) as u32, bytes: &word }.on(buffer)],
-        9 => vec![Action::AddDecimal(&STEP.to_string().into()).on(sum).returning_value()],
+        8 => vec![ExtendedOp::SetRange { offset: rng.below(3) as u32, bytes: word }.on(buffer)],
+        9 => vec![ExtendedOp::AddDecimal(STEP.to_string().into()).on(sum).returning_value()],
         _ => vec![TxnOp::get(any)],
     }
 }
@@ -51,8 +50,8 @@ pub fn draw(rng: &mut Rng, keys: [Bytes; 4], word: Bytes) -> Vec<TxnOp> {
 pub fn command(ops: &[TxnOp]) -> Option<String> {
     let key = |nth: usize| text(&ops[nth].key);
     let value = |nth: usize| text(ops[nth].kind.value().expect("the operation sets a value"));
-    Some(match ops.iter().map(TxnOp::action).find(Action::is_extended)? {
-        Action::Require { test, .. } => match (test, &ops[1].kind) {
+    Some(match ops.iter().find_map(TxnOp::extended)? {
+        ExtendedOp::Require { test, .. } => match (test, &ops[1].kind) {
             (Requirement::Equal(old), OpKind::Delete) => {
                 resp(&["DELEX", key(0), "IFEQ", text(&old)])
             }
@@ -64,11 +63,11 @@ pub fn command(ops: &[TxnOp]) -> Option<String> {
             }
             _ => resp(&["MSETNX", key(2), value(2), key(3), value(3)]),
         },
-        Action::SetRange { offset, bytes } => {
-            resp(&["SETRANGE", key(0), &offset.to_string(), text(bytes)])
+        ExtendedOp::SetRange { offset, bytes } => {
+            resp(&["SETRANGE", key(0), &offset.to_string(), text(&bytes)])
         }
-        Action::AddDecimal(amount) => resp(&["INCRBYFLOAT", key(0), text(amount)]),
-        Action::CopyPrevious => resp(&["RENAME", key(0), key(1)]),
+        ExtendedOp::AddDecimal(amount) => resp(&["INCRBYFLOAT", key(0), text(&amount)]),
+        ExtendedOp::CopyPrevious => resp(&["RENAME", key(0), key(1)]),
         other => unreachable!("the load has no {other:?}"),
     })
 }
@@ -76,16 +75,15 @@ pub fn command(ops: &[TxnOp]) -> Option<String> {
 /// The results, given whether the first key `existed`, and the last line of the reply.
 pub fn results(ops: &[TxnOp], existed: bool, reply: &str) -> Vec<OpResult> {
     let (passed, failed) = (ended(OpStatus::Done), ended(OpStatus::ConditionFailed));
-    let extended =
-        ops.iter().map(TxnOp::action).find(Action::is_extended).expect("there was a command");
+    let extended = ops.iter().find_map(TxnOp::extended).expect("there was a command");
     let mut results = match (extended, reply) {
-        (Action::AddDecimal(_), sum) => match sum.parse::<f64>().expect(sum) - STEP {
+        (ExtendedOp::AddDecimal(_), sum) => match sum.parse::<f64>().expect(sum) - STEP {
             0.0 => vec![done(ReportedKey::Absent)],
             old => vec![found(ReportedKey::PRESENT, old.to_string())],
         },
-        (Action::SetRange { .. }, _) if reply.starts_with(':') => vec![passed],
-        (Action::CopyPrevious, "-ERR no such key") => vec![passed.clone(), failed, passed],
-        (Action::Require { test: Requirement::Absent, .. }, ":0") if !existed => {
+        (ExtendedOp::SetRange { .. }, _) if reply.starts_with(':') => vec![passed],
+        (ExtendedOp::CopyPrevious, "-ERR no such key") => vec![passed.clone(), failed, passed],
+        (ExtendedOp::Require { test: Requirement::Absent, .. }, ":0") if !existed => {
             vec![passed, failed.clone(), failed.clone(), failed]
         }
         (_, "+OK" | ":1") => vec![passed; ops.len()],

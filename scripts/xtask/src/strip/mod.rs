@@ -35,8 +35,10 @@ pub fn labs(root: &Path, out: &Path) -> Result<()> {
     let mut library = "//! The labs without their planted bugs.\n\n".to_string();
     library.extend(LABS.map(|lab| format!("pub mod {lab};\n")));
     // The names of earlier releases are left out, but their formats stay.
-    library += "mod compat { pub mod incarnation; pub mod redb_engine; pub mod ring_ids; }\n";
-    let formats = ["compat/incarnation.rs", "compat/redb_engine", "compat/ring_ids.rs"];
+    library += "mod compat { pub mod commands; pub mod incarnation; ";
+    library += "pub mod redb_engine; pub mod ring_ids; }\n";
+    let formats =
+        ["compat/commands.rs", "compat/incarnation.rs", "compat/redb_engine", "compat/ring_ids.rs"];
     library += "mod procedure;\npub use ring::operations::*;\n";
     for lab in LABS.into_iter().chain(formats).chain(["procedure.rs"]) {
         for file in WalkDir::new(root.join("src").join(lab)) {

@@ -11,7 +11,8 @@ use crate::gateway::http::operations::{self, GatewayInterface};
 use crate::gateway::http::{Problem, WATCH_PACE, WatchSeats, read_page, tag_condition};
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt};
-use kvapi::{ChangeKind, MAX_TTL_MILLIS, OpKind, Precondition, Ttl, TxnOp};
+use kvapi::internal::{Action, KeyOp};
+use kvapi::{ChangeKind, MAX_TTL_MILLIS, Precondition, Ttl};
 use shardlab::internal::cluster::FeedItem;
 use shardlab::shardkv::MAX_TOKEN;
 use tonic::Status;
@@ -39,19 +40,19 @@ pub async fn put(context: &Context, request: PutRequest) -> Result<PutResponse, 
             return Err(Problem::invalid(detail));
         }
     };
-    let op = TxnOp::new(key, OpKind::Set { value, flags: 0, ttl });
+    let op = KeyOp::new(key, Action::Set { value, flags: 0, ttl });
     write(context, op, condition, request_id).await
 }
 
 pub async fn append(context: &Context, request: AppendRequest) -> Result<AppendResponse, Problem> {
     let AppendRequest { key, value, condition, request_id } = request;
-    let op = TxnOp::new(key, OpKind::Append(value));
+    let op = KeyOp::new(key, Action::Append(value));
     Ok(AppendResponse { version: write(context, op, condition, request_id).await?.version })
 }
 
 pub async fn delete(context: &Context, request: DeleteRequest) -> Result<DeleteResponse, Problem> {
     let DeleteRequest { key, condition, request_id } = request;
-    let deleted = write(context, TxnOp::new(key, OpKind::Delete), condition, request_id).await;
+    let deleted = write(context, KeyOp::new(key, Action::Delete), condition, request_id).await;
     Ok(DeleteResponse { existed: unless_absent(deleted)?.is_some() })
 }
 
@@ -65,7 +66,7 @@ fn unless_absent<T>(result: Result<T, Problem>) -> Result<Option<T>, Problem> {
 
 async fn write(
     context: &Context,
-    op: TxnOp,
+    op: KeyOp,
     condition: Option<WriteCondition>,
     request_id: String,
 ) -> Result<PutResponse, Problem> {

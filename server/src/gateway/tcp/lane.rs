@@ -10,7 +10,8 @@
 use super::observer::RequestObserver;
 use crate::client::{Client, ClientError};
 use futures::FutureExt;
-use kvapi::{MAX_BATCH_BYTES, MAX_BATCH_OPS, Txn, TxnReply};
+use kvapi::internal::Transaction;
+use kvapi::{MAX_BATCH_BYTES, MAX_BATCH_OPS, TxnReply};
 use protocols::{BackendError, TxnFuture};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -48,7 +49,11 @@ impl Default for LaneMemory {
 impl LaneMemory {
     /// Counts the values of a result until the permit is dropped. If there is no room, replaces the
     /// result with an error.
-    fn hold(&self, txn: &Txn, result: TxnResult) -> (TxnResult, Option<OwnedSemaphorePermit>) {
+    fn hold(
+        &self,
+        txn: &Transaction,
+        result: TxnResult,
+    ) -> (TxnResult, Option<OwnedSemaphorePermit>) {
         let Ok(TxnReply::Committed(results)) = &result else { return (result, None) };
         let bytes: usize = results.iter().flat_map(|it| &it.value).map(|value| value.len()).sum();
         if bytes < SMALL_RESULT {
@@ -65,7 +70,7 @@ impl LaneMemory {
 
 /// What the metrics need to know about a transaction.
 pub struct Submission {
-    pub txn: Txn,
+    pub txn: Transaction,
     pub interface: &'static str,
     pub command: &'static str,
     pub since: Instant,
@@ -83,7 +88,7 @@ struct QueuedBytes {
 }
 
 impl QueuedBytes {
-    fn of(txn: &Txn) -> usize {
+    fn of(txn: &Transaction) -> usize {
         txn.content_bytes() + txn.op_count() * OP_OVERHEAD
     }
 
@@ -133,7 +138,7 @@ impl Lane {
     /// drops the future. Fails with the reason if the lane is full.
     pub fn submit(
         &self,
-        txn: Txn,
+        txn: Transaction,
         interface: &'static str,
         command: &'static str,
     ) -> Result<TxnFuture, String> {
@@ -197,7 +202,7 @@ impl LaneBacklog {
 
     /// Fails the transactions that have waited too long. Then returns copies of as many
     /// transactions as fit into a batch: the group may execute only some of them.
-    fn next_batch(&mut self, now: Instant, observer: &RequestObserver) -> Vec<Txn> {
+    fn next_batch(&mut self, now: Instant, observer: &RequestObserver) -> Vec<Transaction> {
         while let Ok(arrived) = self.arrivals.try_recv() {
             self.waiting.push_back(arrived);
         }
@@ -256,7 +261,7 @@ impl LaneBacklog {
         &mut self,
         count: usize,
         observer: &RequestObserver,
-        mut result_of: impl FnMut(&Txn) -> TxnResult,
+        mut result_of: impl FnMut(&Transaction) -> TxnResult,
     ) {
         if count == 0 {
             return;

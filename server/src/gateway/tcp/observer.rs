@@ -4,8 +4,8 @@
 use super::lane::Submission;
 use crate::cluster::load::LoadRecorder;
 use crate::metrics::Metrics;
-use kvapi::internal::Action;
-use kvapi::{OpResult, OpStatus, Txn, TxnReply};
+use kvapi::internal::{Action, Transaction};
+use kvapi::{OpResult, OpStatus, TxnReply};
 use protocols::BackendError;
 use shardlab::shardmaster::GroupId;
 use std::sync::Arc;
@@ -55,9 +55,9 @@ impl RequestObserver {
 }
 
 /// The label `command` of a transaction.
-pub fn command_name(txn: &Txn) -> &'static str {
+pub fn command_name(txn: &Transaction) -> &'static str {
     let [only] = &txn.ops[..] else { return "transaction" };
-    match only.action() {
+    match only.action {
         Action::Read => "get",
         Action::Set { .. } => "put",
         Action::Append(_) | Action::Prepend(_) => "append",

@@ -15,7 +15,7 @@
 //!   correct.
 
 mod counterexample;
-mod hints;
+pub(crate) mod hints;
 mod interner;
 mod kv;
 mod memo;
@@ -29,6 +29,7 @@ mod split;
 mod table;
 mod txn;
 mod unwritten;
+pub(crate) mod view;
 
 #[cfg(test)]
 mod tests;
@@ -43,6 +44,7 @@ pub use search::{Model, NEVER, Search, SearchResult, Timed, sort};
 pub use spec::{Kv, Register, Spec};
 
 use crate::SearchWatch;
+use history::internal::HistoryView;
 use history::{History, ObjectModel};
 use std::collections::VecDeque;
 use std::fmt;
@@ -122,16 +124,7 @@ pub fn check_watched(
     watch: &SearchWatch,
     decided: &mut dyn FnMut(bool),
 ) -> Verdict {
-    fn finish(decision: Decision<'_, impl Spec>, decided: &mut dyn FnMut(bool)) -> Verdict {
-        decided(decision.is_violated());
-        decision.explain()
-    }
-    match model {
-        ObjectModel::Register => {
-            finish(Decision::watched(history, &Register, limits, watch), decided)
-        }
-        ObjectModel::Kv => finish(Decision::watched(history, &Kv, limits, watch), decided),
-    }
+    view::check_view(history.into(), model, limits, watch, decided)
 }
 
 /// The first half of a [`check`]: it is known which keys are not linearizable, but not yet why. The
@@ -154,11 +147,11 @@ impl<'h, S: Spec> Decision<'h, S> {
     /// Searches a linearization for each key.
     #[inline(never)]
     pub fn of(history: &'h History, spec: &'h S, limits: Limits) -> Decision<'h, S> {
-        Decision::watched(history, spec, limits, &SearchWatch::default())
+        Decision::watched(history.into(), spec, limits, &SearchWatch::default())
     }
 
-    fn watched(history: &'h History, spec: &'h S, limits: Limits, watch: &SearchWatch) -> Self {
-        let partitions = Partitions::of(history);
+    fn watched(view: HistoryView<'h>, spec: &'h S, limits: Limits, watch: &SearchWatch) -> Self {
+        let (history, partitions) = (view.history, Partitions::of_view(view));
         let mut search = Search::default();
         search.watch = watch.clone();
         let mut partition = Partition::default();
@@ -181,15 +174,13 @@ impl<'h, S: Spec> Decision<'h, S> {
         violated.sort_unstable();
         let mut windows = Vec::new();
         for memory in [limits.memory.min(EASY_COMPONENT_MEMORY), limits.memory] {
-            open.retain(|keys| {
-                match KeyComponent::of(&partitions, keys).check(history, memory, watch) {
-                    ComponentVerdict::Ok => false,
-                    ComponentVerdict::Violated(window) => {
-                        windows.push(window);
-                        false
-                    }
-                    ComponentVerdict::LimitReached => true,
+            open.retain(|keys| match KeyComponent::of(&partitions, keys).check(memory, watch) {
+                ComponentVerdict::Ok => false,
+                ComponentVerdict::Violated(window) => {
+                    windows.push(window);
+                    false
                 }
+                ComponentVerdict::LimitReached => true,
             });
             if memory == limits.memory || !violated.is_empty() || !windows.is_empty() {
                 break;

@@ -1,5 +1,4 @@
-//! The operations of clients that need extended operations, as data. Programs match on [`KvOp`],
-//! so a plan keeps them in [`KvOp::Custom`].
+//! The operations that the stores define for [`KvOp::Custom`], as a black box defines its own.
 
 use super::KvOp;
 use super::pipeline::Pipeline;
@@ -9,7 +8,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[doc(hidden)]
-pub enum ExtendedCall {
+pub enum PlannedCall {
     /// One command of Redis, or several between `MULTI` and `EXEC`.
     Redis(Vec<PlannedCommand>),
     /// Deletes all keys in the store of a key: see [`kvapi::internal::Action::Clear`].
@@ -50,17 +49,17 @@ pub enum ExpireOption {
 /// A command has up to four operations.
 const MAX_COMMANDS: usize = kvapi::MAX_BATCH_OPS / 4;
 
-impl ExtendedCall {
+impl PlannedCall {
     /// Reads the content of a [`KvOp::Custom`].
     ///
     /// # Errors
     /// What is wrong with the content.
-    pub fn parse(custom: &serde_json::Value) -> Result<ExtendedCall, String> {
-        match ExtendedCall::deserialize(custom) {
-            Ok(ExtendedCall::Redis(all)) if !(1..=MAX_COMMANDS).contains(&all.len()) => {
+    pub fn parse(custom: &serde_json::Value) -> Result<PlannedCall, String> {
+        match PlannedCall::deserialize(custom) {
+            Ok(PlannedCall::Redis(all)) if !(1..=MAX_COMMANDS).contains(&all.len()) => {
                 Err(format!("{} commands; must be 1 to {MAX_COMMANDS}", all.len()))
             }
-            Ok(ExtendedCall::Pipeline(it)) => it.check().map(|()| ExtendedCall::Pipeline(it)),
+            Ok(PlannedCall::Pipeline(it)) => it.check().map(|()| PlannedCall::Pipeline(it)),
             parsed => parsed.map_err(|error| error.to_string().escape_debug().to_string()),
         }
     }

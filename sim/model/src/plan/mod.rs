@@ -6,8 +6,9 @@
 
 pub(crate) mod check;
 pub(crate) mod cluster_procedure;
+mod compat;
 mod dsl;
-mod extended;
+pub(crate) mod extended;
 mod keys;
 mod knobs;
 mod kv;
@@ -27,9 +28,11 @@ pub use check::PlanError;
 #[doc(hidden)]
 pub use check::check_printable;
 #[doc(hidden)]
+pub use compat::ExtendedCall;
+#[doc(hidden)]
 pub use dsl::SETTLE;
 #[doc(hidden)]
-pub use extended::{ExpireOption, ExtendedCall, PlannedCommand};
+pub use extended::{ExpireOption, PlannedCommand};
 pub use knobs::{Engines, Knobs, ReadMode};
 pub use kv::KvOp;
 #[doc(inline)]

@@ -5,9 +5,10 @@ use super::SystemUnderTest;
 use super::black_box::BlackBox;
 use super::ring::{RingCapabilities, RingSystem};
 use crate::checks::CheckInfo;
+use crate::plan::extended::PlannedCall;
 use crate::plan::operator::Procedure;
 use crate::plan::spec::RunSpec;
-use crate::plan::{Client, ExtendedCall, KvOp, Plan};
+use crate::plan::{Client, KvOp, Plan};
 use std::sync::Arc;
 
 /// The front end of a system.
@@ -175,7 +176,7 @@ fn check_built_in(
     for op in plan.service_ops() {
         let KvOp::Custom(op) = op else { continue };
         if system.as_kv().is_some_and(|kv| kv.has_extended_ops()) {
-            ExtendedCall::parse(op).map_err(|why| {
+            PlannedCall::parse(op).map_err(|why| {
                 format!("the plan has `custom` operations that `{name}` does not know: {why}")
             })?;
         } else {

@@ -6,9 +6,12 @@
 //! checked for linearizability. For this check, the service need not report anything about itself.
 
 use super::Knobs;
+use super::logged_call::LoggedCall;
 use futures::future::BoxFuture;
+use history::internal::KvCall;
 use history::{Call, Key, Reply, quoted};
-use kvapi::{ChangePage, ClockTick, Txn};
+use kvapi::internal::Transaction;
+use kvapi::{ChangePage, ClockTick};
 use labrpc::{Env, Index, NodeId, Time};
 use std::fmt;
 use std::time::Duration;
@@ -33,11 +36,10 @@ pub trait KvSystem: Send + Sync {
         None
     }
 
-    /// Decodes a command from [`KvClerk::call_batch`], for which `decode_command` returns `None`.
+    /// Like `decode_command`, for any operations, and for a command from [`KvClerk::call_batch`].
     #[doc(hidden)]
-    fn decode_batch(&self, group: u32, command: &[u8]) -> Vec<LoggedOperation> {
-        let _ = (group, command);
-        Vec::new()
+    fn decode_calls(&self, group: u32, command: &[u8]) -> Vec<LoggedCall> {
+        Vec::from_iter(self.decode_command(group, command).map(LoggedCall::from))
     }
 
     /// Decodes the ticks in a command that is not an operation of a client. Each tick comes with
@@ -194,15 +196,19 @@ pub trait KvClerk: Send {
     }
 
     /// Executes the first transactions of a batch in order, at least one, and returns their
-    /// replies. Unless all transactions only read, they share one log entry.
+    /// replies. Unless all transactions only read, they share one log entry. The default passes a
+    /// single transaction to [`KvClerk::call`].
     #[doc(hidden)]
     fn call_batch(
         &mut self,
-        batch: Vec<Txn>,
+        batch: Vec<Transaction>,
         deadline: Time,
     ) -> BoxFuture<'_, Result<Vec<ClerkReply>, CallError>> {
-        let _ = (batch, deadline);
-        Box::pin(async { Err(CallError::Unsupported) })
+        Box::pin(async move {
+            let [txn] = <[_; 1]>::try_from(batch).or(Err(CallError::Unsupported))?;
+            let call = KvCall::Txn(txn).into_call().ok_or(CallError::Unsupported)?;
+            Ok(vec![self.call(&call, deadline).await?])
+        })
     }
 
     /// Executes a read at any server, not only at the leader. The reply may be out of date only if
@@ -252,6 +258,5 @@ pub enum CallError {
 /// Whether a call is a transaction on the keys of several shards.
 #[doc(hidden)]
 pub fn spans_shards(call: &Call, shard_of: impl Fn(&Key) -> Option<u32>) -> bool {
-    let mut shards = call.keys().map(shard_of);
-    shards.next().is_some_and(|first| shards.any(|shard| shard != first))
+    KvCall::from(call.clone()).spans_shards(shard_of)
 }

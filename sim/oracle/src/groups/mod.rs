@@ -16,16 +16,17 @@ use crate::store::reference_store::StoreLimits;
 use crate::store::reply_matches_log::{self, ReplyMatchesLog};
 use crate::store::stale_read::{self, StaleReads};
 use crate::store::watch::Watchers;
-use history::internal::escaped;
+use history::internal::{KvCall, escaped};
 use history::{Call, Key};
 use labrpc::sim::{EventTime, NodeSet, Packet, View};
 use labrpc::{Index, NodeId, ShardChange, Time};
+use sim_check::internal::ExecutedCall;
 use sim_check::lin::Execution;
 use sim_model::checks::{CheckInfo, Needs, Violation};
-use sim_model::internal::RunSpec;
+use sim_model::internal::{LoggedCall, RunSpec};
 use sim_model::plan::{Client, KvOp, Plan};
 use sim_model::system::SystemUnderTest;
-use sim_model::system::kv::{ClerkReply, LogPosition, LoggedOperation, ReplicaReply};
+use sim_model::system::kv::{ClerkReply, LogPosition, ReplicaReply};
 use std::sync::Arc;
 
 /// The traffic of one group.
@@ -248,12 +249,12 @@ impl Oracles {
 
     /// Checks that a group does not execute a client's operation again. Call this once for each
     /// entry, when the first server applies the entry.
-    pub fn operation_executed(
+    pub fn call_executed(
         &mut self,
         stamp: EventTime,
         group: GroupIndex,
         index: Index,
-        entry: &LoggedOperation,
+        entry: &LoggedCall,
     ) -> Option<Violation> {
         self.stamp = stamp;
         let (replies, place) = (self.replies.as_mut()?, group.log_position(index));
@@ -270,12 +271,17 @@ impl Oracles {
 
     /// The writes that were executed, but whose replies no client has received. `None`: the service
     /// does not expose its log.
+    pub fn unacknowledged_calls(&self) -> Option<Vec<ExecutedCall>> {
+        self.replies.as_ref().map(ReplyMatchesLog::unacknowledged_calls)
+    }
+
+    /// The same writes, in the form of release 0.1.2.
     pub fn unacknowledged(&self) -> Option<Vec<Execution<'_>>> {
         self.replies.as_ref().map(ReplyMatchesLog::unacknowledged)
     }
 
     /// Whether the operation in `entry` has been executed before.
-    pub fn has_executed(&self, group: GroupIndex, index: Index, entry: &LoggedOperation) -> bool {
+    pub fn has_executed_call(&self, group: GroupIndex, index: Index, entry: &LoggedCall) -> bool {
         self.replies
             .as_ref()
             .is_some_and(|replies| replies.has_executed(group.log_position(index), entry))
@@ -283,12 +289,12 @@ impl Oracles {
 
     /// Checks a refused operation. The server has applied the log up to `index`, and may refuse the
     /// operation only if the group does not own the shard.
-    pub fn operation_refused(
+    pub fn call_refused(
         &self,
         stamp: EventTime,
         group: GroupIndex,
         index: Index,
-        call: &Call,
+        call: &KvCall,
     ) -> Option<Violation> {
         let place = group.log_position(index);
         self.replies.as_ref().filter(|replies| replies.owns_shard_of(place, call))?;
@@ -300,7 +306,7 @@ impl Oracles {
     }
 
     /// Records that a client of a key/value service invokes an operation.
-    pub fn operation_invoked(&mut self, client: u32, call: &Call) {
+    pub fn call_invoked(&mut self, client: u32, call: &KvCall) {
         if let Some(replies) = &mut self.replies {
             replies.invoked(client);
             self.expiry.invoked(self.stamp.at, client, call);
@@ -316,11 +322,11 @@ impl Oracles {
     }
 
     /// Compares the reply to a client's operation with the log.
-    pub fn operation_completed(
+    pub fn call_completed(
         &mut self,
         stamp: EventTime,
         client: u32,
-        call: &Call,
+        call: &KvCall,
         reply: &ClerkReply,
     ) -> Option<Violation> {
         self.stamp = stamp;

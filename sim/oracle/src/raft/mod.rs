@@ -149,8 +149,9 @@ impl Oracle {
     /// from 1.
     pub fn new(plan: &Plan, group: u32, system: &Arc<dyn SystemUnderTest>) -> Oracle {
         let service = system.clone();
-        let is_operation =
-            move |command: &[u8]| service.as_kv()?.decode_command(group, command).map(drop);
+        let is_operation = move |command: &[u8]| {
+            (service.as_kv()?.decode_calls(group, command).len() == 1).then_some(())
+        };
         let mut invariants =
             Invariants::new(plan, Box::new(move |command| is_operation(command).is_some()));
         if let Some(elections) = &mut invariants.election_safety {

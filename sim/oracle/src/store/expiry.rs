@@ -11,10 +11,10 @@
 use super::reference_map::{StorePoint, TimeToLive};
 use super::reference_store::{Store, StoreId};
 use crate::ghost::CheckResult;
-use history::internal::{MAX_TICK, action_of};
-use history::{Call, Key, quoted};
-use kvapi::internal::Action;
-use kvapi::{Ttl, TxnOp};
+use history::internal::{KvCall, MAX_TICK};
+use history::{Key, quoted};
+use kvapi::Ttl;
+use kvapi::internal::{Action, KeyOp};
 use labrpc::Time;
 use labrpc::sim::TRUE_RATE;
 use sim_model::checks::{CheckInfo, Needs, When};
@@ -88,7 +88,7 @@ pub struct ExpiryBounds {
     jumps: Vec<(StoreId, Time, Duration)>,
     /// The operations that set a time to live and have no reply, with their clients and the times
     /// of their invocations, in this order.
-    open: Vec<(u32, Call, Time)>,
+    open: Vec<(u32, KvCall, Time)>,
     /// For each entry that set a time to live: the earliest time at which its operation began.
     began: BTreeMap<(StoreId, StorePoint), Time>,
     needless_ticks: BTreeMap<StoreId, u32>,
@@ -110,14 +110,14 @@ impl ExpiryBounds {
         self.jumps.push((store, now, by.min(MAX_TICK)));
     }
 
-    pub fn invoked(&mut self, now: Time, client: u32, call: &Call) {
-        let sets_ttl = |op: &TxnOp| {
+    pub fn invoked(&mut self, now: Time, client: u32, call: &KvCall) {
+        let sets_ttl = |op: &KeyOp| {
             matches!(
-                action_of(op),
+                op.action,
                 Action::Set { ttl: Ttl::Millis(_), .. } | Action::Touch(Ttl::Millis(_))
             )
         };
-        if matches!(call, Call::Txn(txn) if txn.ops.iter().any(sets_ttl)) {
+        if matches!(call, KvCall::Txn(txn) if txn.ops.iter().any(sets_ttl)) {
             self.open.push((client, call.clone(), now));
         }
     }
@@ -130,7 +130,7 @@ impl ExpiryBounds {
 
     /// Records that an entry executes an operation. If several open operations are equal, assumes
     /// the earliest.
-    pub fn executed(&mut self, point: (StoreId, StorePoint), call: &Call) {
+    pub fn executed(&mut self, point: (StoreId, StorePoint), call: &KvCall) {
         if let Some((.., invoked)) = self.open.iter().find(|(_, open, _)| open == call) {
             self.began.insert(point, *invoked);
         }
@@ -204,8 +204,8 @@ mod tests {
 
     /// At 500 ms, a client gives a key a second to live. The key expires at `millis`.
     fn expire_at(millis: u64, faults: impl Fn(&mut ExpiryBounds)) -> CheckResult {
-        let set = kvapi::OpKind::Set { value: "v".into(), flags: 0, ttl: Ttl::Millis(1_000) };
-        let (call, at) = (Call::Txn(TxnOp::new("k", set).into()), StorePoint::default());
+        let set = Action::Set { value: "v".into(), flags: 0, ttl: Ttl::Millis(1_000) };
+        let (call, at) = (KvCall::Txn(KeyOp::new("k", set).into()), StorePoint::default());
         let (mut bounds, mut reference) = (ExpiryBounds::default(), ReferenceMap::default());
         bounds.invoked(ms(500), 1, &call);
         reference.execute(at, &call);

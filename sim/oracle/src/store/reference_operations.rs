@@ -4,9 +4,9 @@
 //! other.
 
 use bytes::Bytes;
-use history::internal::{MAX_BATCH_BYTES, MAX_VALUE, action_of, add_decimals, condition_of};
-use kvapi::internal::Action;
-use kvapi::{KeyInfo, OpResult, OpStatus, Precondition, Requirement, Ttl, TxnOp};
+use history::internal::{MAX_BATCH_BYTES, MAX_VALUE, add_decimals};
+use kvapi::internal::{Action, KeyOp};
+use kvapi::{KeyInfo, OpResult, OpStatus, Precondition, Requirement, Ttl};
 
 /// A change of one key.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -42,7 +42,7 @@ pub struct OpContext<'a> {
 /// The result of an operation, and its effect if it changes the key. `found` describes the key, if
 /// it exists.
 pub fn evaluate(
-    op: &TxnOp,
+    op: &KeyOp,
     found: Option<(KeyInfo, &[u8])>,
     context: OpContext<'_>,
 ) -> (OpResult, Option<KeyEffect>) {
@@ -51,10 +51,10 @@ pub fn evaluate(
     if value.is_some() && context.returned >= MAX_BATCH_BYTES {
         return (OpResult { status: OpStatus::ReplyTooLarge, before, value: None }, None);
     }
-    let (status, effect) = if context.is_skipped || !holds(condition_of(op), before) {
+    let (status, effect) = if context.is_skipped || !holds(op.condition, before) {
         (OpStatus::ConditionFailed, None)
     } else {
-        perform(action_of(op), found, context).unwrap_or_else(|failure| (failure, None))
+        perform(&op.action, found, context).unwrap_or_else(|failure| (failure, None))
     };
     (OpResult { status, before, value: value.map(Bytes::copy_from_slice) }, effect)
 }
@@ -74,45 +74,43 @@ fn holds(condition: Precondition, key: Option<KeyInfo>) -> bool {
 /// The status of an operation that has succeeded and its effect, or the status of a failure.
 type Performed = Result<(OpStatus, Option<KeyEffect>), OpStatus>;
 
-fn perform(
-    action: Action<'_>,
-    found: Option<(KeyInfo, &[u8])>,
-    context: OpContext<'_>,
-) -> Performed {
+fn perform(action: &Action, found: Option<(KeyInfo, &[u8])>, context: OpContext<'_>) -> Performed {
     let old = found.map(|(_, value)| value);
     let has_ttl = found.is_some_and(|(info, _)| info.ttl_millis.is_some());
     let demand = |holds: bool| holds.then_some(None).ok_or(OpStatus::ConditionFailed);
-    let effect = match action {
+    let effect = match *action {
         Action::Read | Action::Touch(Ttl::Keep) => None,
         Action::Delete
         | Action::Set { ttl: Ttl::Millis(0), .. }
         | Action::Touch(Ttl::Millis(0)) => found.map(|_| KeyEffect::Delete),
         Action::Touch(Ttl::Never) if !has_ttl => None,
         Action::Touch(ttl) => found.map(|_| KeyEffect::Touch(ttl)),
-        Action::Set { value, flags, ttl } => {
+        Action::Set { ref value, flags, ttl } => {
             Some(KeyEffect::Put { value: value.clone(), flags: Some(flags), ttl })
         }
-        Action::Append(more) | Action::Prepend(more)
+        Action::Append(ref more) | Action::Prepend(ref more)
             if old.map_or(0, <[u8]>::len) + more.len() > MAX_VALUE =>
         {
             return Err(OpStatus::ValueTooLarge);
         }
-        Action::Append(more) => Some(KeyEffect::Append(more.clone())),
-        Action::Prepend(more) => Some(KeyEffect::Prepend(more.clone())),
+        Action::Append(ref more) => Some(KeyEffect::Append(more.clone())),
+        Action::Prepend(ref more) => Some(KeyEffect::Prepend(more.clone())),
         Action::Incr(by) => return count(signed(old)?.checked_add(by).ok_or(OpStatus::Overflow)?),
         Action::IncrUnsigned(by) => return count(unsigned(old)?.wrapping_add(by)),
         Action::DecrUnsigned(by) => return count(unsigned(old)?.saturating_sub(by)),
-        Action::Require { test, .. } => demand(meets(&test, found))?,
-        Action::SetRange { offset, bytes } if offset as usize + bytes.len() > MAX_VALUE => {
+        Action::Require { ref test, .. } => demand(meets(test, found))?,
+        Action::SetRange { offset, ref bytes } if offset as usize + bytes.len() > MAX_VALUE => {
             return Err(OpStatus::ValueTooLarge);
         }
-        Action::SetRange { offset, bytes } => {
+        Action::SetRange { offset, ref bytes } => {
             let old = old.unwrap_or_default().iter().copied();
             let start = old.clone().chain(std::iter::repeat(0)).take(offset as usize);
             let end = old.skip(offset as usize + bytes.len());
             rewrite(start.chain(bytes.iter().copied()).chain(end).collect())
         }
-        Action::AddDecimal(amount) => rewrite(add_decimals(old.unwrap_or(b"0"), amount)?.into()),
+        Action::AddDecimal(ref amount) => {
+            rewrite(add_decimals(old.unwrap_or(b"0"), amount)?.into())
+        }
         Action::CopyPrevious => {
             Some(KeyEffect::Copy(context.previous.ok_or(OpStatus::ConditionFailed)?.clone()))
         }
@@ -158,32 +156,31 @@ fn unsigned(value: Option<&[u8]>) -> Result<u64, OpStatus> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kvapi::OpKind;
 
     const INFO: KeyInfo =
         KeyInfo { len: 0, flags: 0, version: 2, revision: 7, value_revision: 5, ttl_millis: None };
 
-    fn status(kind: OpKind, value: &str) -> OpStatus {
-        evaluate(&TxnOp::new("k", kind), Some((INFO, value.as_bytes())), OpContext::default())
+    fn status(kind: Action, value: &str) -> OpStatus {
+        evaluate(&KeyOp::new("k", kind), Some((INFO, value.as_bytes())), OpContext::default())
             .0
             .status
     }
 
     #[test]
     fn each_kind_of_counter_has_its_own_form_and_range() {
-        assert_eq!(status(OpKind::Incr(-3), "1"), OpStatus::Counted(-2));
-        assert_eq!(status(OpKind::Incr(i64::MAX), "1"), OpStatus::Overflow);
+        assert_eq!(status(Action::Incr(-3), "1"), OpStatus::Counted(-2));
+        assert_eq!(status(Action::Incr(i64::MAX), "1"), OpStatus::Overflow);
         for value in ["", "01", "+1", "-0", " 1"] {
-            assert_eq!(status(OpKind::Incr(1), value), OpStatus::NotANumber, "{value:?}");
+            assert_eq!(status(Action::Incr(1), value), OpStatus::NotANumber, "{value:?}");
         }
-        assert_eq!(status(OpKind::IncrUnsigned(u64::MAX), " +02\n"), OpStatus::Counted(1));
-        assert_eq!(status(OpKind::DecrUnsigned(3), "2"), OpStatus::Counted(0));
-        assert_eq!(status(OpKind::IncrUnsigned(1), "-1"), OpStatus::NotANumber);
+        assert_eq!(status(Action::IncrUnsigned(u64::MAX), " +02\n"), OpStatus::Counted(1));
+        assert_eq!(status(Action::DecrUnsigned(3), "2"), OpStatus::Counted(0));
+        assert_eq!(status(Action::IncrUnsigned(1), "-1"), OpStatus::NotANumber);
     }
 
     #[test]
     fn a_failed_operation_returns_the_value_unless_the_reply_is_full() {
-        let op = TxnOp::new("k", OpKind::Delete).only_if(Precondition::Absent).returning_value();
+        let op = KeyOp::new("k", Action::Delete).only_if(Precondition::Absent).returning_value();
         let outcome = |returned| {
             let (result, effect) =
                 evaluate(&op, Some((INFO, b"v")), OpContext { returned, ..OpContext::default() });

@@ -23,14 +23,17 @@ use super::reference_map::{ReferenceMap, StorePoint, TimeToLive};
 use super::reference_store::{Store, StoreId, StoreLimits, value_bytes};
 use super::storage_bounds::StorageBounds;
 use crate::ghost::CheckResult;
-use history::internal::MAX_BATCH_BYTES;
+use history::internal::{KvCall, MAX_BATCH_BYTES};
 use history::{At, Call, Key, Reply};
 use kvapi::ClockTick;
 use labrpc::{Index, ShardChange};
+use sim_check::internal::ExecutedCall;
 use sim_check::lin::Execution;
 use sim_model::checks::{CheckInfo, Needs, When};
-use sim_model::system::kv::{ClerkReply, LogPosition, LoggedOperation, spans_shards};
+use sim_model::internal::LoggedCall;
+use sim_model::system::kv::{ClerkReply, LogPosition};
 use std::collections::BTreeMap;
+use std::sync::OnceLock;
 
 pub(crate) static INFO: CheckInfo = CheckInfo {
     id: "reply-matches-log",
@@ -59,7 +62,9 @@ pub(crate) const OF_READS: &str = "Find the server that answered. If its state w
 
 /// An operation that was executed.
 struct Executed {
-    call: Call,
+    call: KvCall,
+    /// Only for [`ReplyMatchesLog::unacknowledged`], which lends it.
+    released: OnceLock<Option<Call>>,
     /// The event at which the first server executed it.
     event: At,
     /// The point in the life of the store; `None` if the group did not own the store.
@@ -202,20 +207,30 @@ impl ReplyMatchesLog {
     }
 
     /// The writes that were executed, but whose replies no client has received.
+    pub fn unacknowledged_calls(&self) -> Vec<ExecutedCall> {
+        self.open().map(|(it, reply)| (it.call.clone(), reply.clone(), it.event)).collect()
+    }
+
+    /// The same writes, in the form of release 0.1.2.
     pub fn unacknowledged(&self) -> Vec<Execution<'_>> {
-        let open = self.executed.values().flatten();
-        let open = open.filter(|executed| !executed.acknowledged && !executed.call.is_read());
-        open.filter_map(|Executed { call, event, reply, .. }| {
-            Some(Execution { call, reply: reply.as_ref()?, at: *event })
-        })
-        .collect()
+        let all = self.open().filter_map(|(it, reply)| {
+            let call = it.released.get_or_init(|| it.call.clone().into_call()).as_ref()?;
+            Some(Execution { call, reply, at: it.event })
+        });
+        all.collect()
+    }
+
+    fn open(&self) -> impl Iterator<Item = (&Executed, &Reply)> {
+        let all = self.executed.values().flatten();
+        let open = all.filter(|executed| !executed.acknowledged && !executed.call.is_read());
+        open.filter_map(|executed| Some((executed, executed.reply.as_ref()?)))
     }
 
     /// Whether the operation has been executed.
     pub fn has_executed(
         &self,
         place: LogPosition,
-        LoggedOperation { id, call, .. }: &LoggedOperation,
+        LoggedCall { id, call, .. }: &LoggedCall,
     ) -> bool {
         let group = matches!(self.store_of(call.key(), place.group), StoreId::Group(_))
             .then_some(place.group);
@@ -224,10 +239,10 @@ impl ReplyMatchesLog {
 
     /// Whether the group owns the shard of this operation after the entry at `place`. A
     /// transaction on the keys of several shards has no shard: every group must refuse it.
-    pub fn owns_shard_of(&self, place: LogPosition, call: &Call) -> bool {
+    pub fn owns_shard_of(&self, place: LogPosition, call: &KvCall) -> bool {
         let id = self.store_of(call.key(), place.group);
         matches!(id, StoreId::Shard(_))
-            && !spans_shards(call, &self.shard_of)
+            && !call.spans_shards(&self.shard_of)
             && self.stores.get(&id).is_some_and(|store| store.point(place).is_some())
     }
 
@@ -237,7 +252,7 @@ impl ReplyMatchesLog {
         &mut self,
         event: At,
         place: LogPosition,
-        LoggedOperation { id: by, call, has_receipt }: &LoggedOperation,
+        LoggedCall { id: by, call, has_receipt }: &LoggedCall,
     ) -> CheckResult {
         let id = self.store_of(call.key(), place.group);
         let group = matches!(id, StoreId::Group(_)).then_some(place.group);
@@ -260,7 +275,8 @@ impl ReplyMatchesLog {
         let at = store.current_point(place);
         let reply = at.and_then(|at| store.execute(at, by[0], call));
         store.receipts += u64::from(*has_receipt);
-        let executed = Executed { call: call.clone(), event, at, reply, acknowledged: false };
+        let (call, released) = (call.clone(), OnceLock::new());
+        let executed = Executed { call, released, event, at, reply, acknowledged: false };
         self.executed.entry(place).or_default().push(executed);
         self.resized(place, id);
         Ok(())
@@ -277,7 +293,7 @@ impl ReplyMatchesLog {
     pub fn completed(
         &mut self,
         client: u32,
-        call: &Call,
+        call: &KvCall,
         ClerkReply { reply, positions }: &ClerkReply,
         applied: impl Fn(LogPosition) -> bool,
     ) -> CheckResult {
@@ -288,7 +304,7 @@ impl ReplyMatchesLog {
                 "client {client} received a reply from {place}, which no server has applied"
             ));
         }
-        if matches!(call, Call::Scan { .. }) {
+        if matches!(call, KvCall::Scan { .. }) {
             return self.check_scan(client, call, reply, positions, &invoked);
         }
         let &[place] = &positions[..] else {
@@ -300,7 +316,7 @@ impl ReplyMatchesLog {
         let key = call.key();
         let id = self.store_of(key, place.group);
         let at = self.read_point(client, id, place, &invoked)?;
-        if let Call::Txn(txn) = call {
+        if let KvCall::Txn(txn) = call {
             let expected = Reply::Txn(self.store(id).reference.transact(at, txn));
             if *reply != expected {
                 let place = self.name(place);
@@ -382,12 +398,12 @@ impl ReplyMatchesLog {
     fn check_scan(
         &mut self,
         client: u32,
-        call: &Call,
+        call: &KvCall,
         reply: &Reply,
         places: &[LogPosition],
         invoked: &Frontier,
     ) -> CheckResult {
-        let (Call::Scan { prefix, limit, after }, Reply::Entries { items, more, .. }) =
+        let (KvCall::Scan { prefix, limit, after }, Reply::Entries { items, more, .. }) =
             (call, reply)
         else {
             return Err(wrong_kind(client, call));
@@ -438,7 +454,7 @@ impl ReplyMatchesLog {
     fn check_write(
         &mut self,
         client: u32,
-        call: &Call,
+        call: &KvCall,
         reply: &Reply,
         place: LogPosition,
         invoked: &Frontier,
@@ -480,7 +496,7 @@ fn size(stores: &BTreeMap<StoreId, Store>, limits: StoreLimits, shard: u32) -> u
     stores.get(&StoreId::Shard(shard)).map_or(0, |store| store.bytes(limits))
 }
 
-fn wrong_kind(client: u32, call: &Call) -> String {
+fn wrong_kind(client: u32, call: &KvCall) -> String {
     format!("client {client} received a reply of the wrong kind to {call:?}")
 }
 

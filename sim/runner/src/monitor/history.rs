@@ -1,18 +1,26 @@
 //! Records the history of the clients of a key/value service.
 
-use history::{Call, OperationError, Recorder};
+use history::internal::{HistoryView, KvCall, TxnTable};
+use history::{History, OpId, OperationError, Recorder};
 use labrpc::sim::EventTime;
 use sim_model::system::kv::{CallError, ClerkReply};
 use sim_oracle::event_at;
-use std::ops::{Deref, DerefMut};
+use std::collections::BTreeMap;
 
 /// A recorder that takes the times and the replies of a simulation.
 #[derive(Default)]
-pub struct HistoryRecorder(Recorder);
+pub struct HistoryRecorder {
+    recorder: Recorder,
+    txns: TxnTable,
+    /// The latest operation of each process.
+    latest: BTreeMap<u32, OpId>,
+}
 
 impl HistoryRecorder {
-    pub fn invoked(&mut self, stamp: EventTime, process: u32, call: &Call) {
-        self.0.invoke(process, call.clone(), event_at(stamp));
+    pub fn invoked(&mut self, stamp: EventTime, process: u32, call: &KvCall) {
+        let id = OpId(self.recorder.history.operations.len());
+        self.latest.insert(process, id);
+        self.recorder.invoke(process, self.txns.add(id, call.clone()), event_at(stamp));
     }
 
     /// Ends a client's open operation, and returns its call. Without a result, returns `None`, and
@@ -22,7 +30,7 @@ impl HistoryRecorder {
         stamp: EventTime,
         process: u32,
         result: Option<&Result<ClerkReply, CallError>>,
-    ) -> Option<&Call> {
+    ) -> Option<KvCall> {
         let known = match result {
             Some(Ok(answer)) => Ok(answer.reply.clone()),
             Some(Err(CallError::Refused | CallError::Unsupported)) => {
@@ -30,25 +38,22 @@ impl HistoryRecorder {
             }
             Some(Err(CallError::Unknown)) | None => Err(OperationError::Unknown),
         };
-        self.0.complete(process, known, event_at(stamp)).filter(|_| result.is_some())
+        self.recorder.complete(process, known, event_at(stamp))?;
+        result.map(|_| self.view().operation(self.latest[&process]).to_call())
     }
 
     /// Adds a fault, or its end.
     pub fn annotate(&mut self, stamp: EventTime, what: String, detail: String) {
-        self.0.annotate(what, detail, event_at(stamp));
+        self.recorder.annotate(what, detail, event_at(stamp));
     }
-}
 
-impl Deref for HistoryRecorder {
-    type Target = Recorder;
-
-    fn deref(&self) -> &Recorder {
-        &self.0
+    pub fn view(&self) -> HistoryView<'_> {
+        HistoryView { history: &self.recorder.history, txns: Some(&self.txns) }
     }
-}
 
-impl DerefMut for HistoryRecorder {
-    fn deref_mut(&mut self) -> &mut Recorder {
-        &mut self.0
+    /// The history for a report, and the transactions that it cannot hold.
+    pub fn finish(mut self) -> (History, TxnTable) {
+        self.txns.move_into(&mut self.recorder.history);
+        (self.recorder.history, self.txns)
     }
 }

@@ -13,6 +13,7 @@ use history::History;
 use labrpc::sim::{Digest, EventTime, Observed, Packet, SendOutcome, SimCommand, View};
 use labrpc::{Event, settings};
 use labrpc::{NodeId, Time};
+use sim_check::internal::{ExecutedCall, check_hinted, check_store};
 use sim_check::lin;
 use sim_model::internal::RunSpec;
 use sim_model::plan::Plan;
@@ -283,7 +284,11 @@ impl RunLedger {
     // --- the history
 
     pub fn take_history(&mut self) -> History {
-        std::mem::take(&mut self.history.history)
+        let (history, newer_txns) = std::mem::take(&mut self.history).finish();
+        if let Some(recording) = &mut self.recording {
+            recording.newer_txns = newer_txns;
+        }
+        history
     }
 
     /// Decides whether the history is linearizable, unless the plan disables this check. `hints`
@@ -291,15 +296,15 @@ impl RunLedger {
     pub fn check_history(
         &mut self,
         stamp: EventTime,
-        hints: Option<Vec<lin::Execution<'_>>>,
+        hints: Option<Vec<ExecutedCall>>,
     ) -> Option<Violation> {
         if self.plan.disables("linearizability") {
             return None;
         }
-        let (history, limits) = (&self.history.history, lin::Limits::default());
+        let (history, limits) = (self.history.view(), lin::Limits::default());
         let verdict = self.linearizability.insert(match hints {
-            Some(executions) => lin::check_with_hints(history, executions, limits),
-            None => lin::check(history, &lin::Kv, limits),
+            Some(executions) => check_hinted(history, executions, limits),
+            None => check_store(history, limits),
         });
         let (check, detail, stamp) = match verdict {
             lin::Verdict::Ok => return None,

@@ -145,7 +145,8 @@ pub(super) fn client(report: &ClientReport) -> String {
         }
         ClientReport::StaleRead { call, reply, .. } => {
             let result = Ok(reply.answer.clone());
-            let (call, result) = (describe_call(call), OperationResult::of(Some(&result)));
+            let (call, result) =
+                (describe_call(&call.clone().into()), OperationResult::of(Some(&result)));
             format!("accepts a stale reply to {call}: {result}")
         }
     }

@@ -1,8 +1,8 @@
 //! Operations of a key/value service as text, for traces and violations.
 
 use bytes::Bytes;
-use history::internal::escaped;
-use history::{Call, Expect, History, OpId, Outcome, Reply, quoted, txn_reply_text, txn_text};
+use history::internal::{HistoryView, KvCall, escaped, transaction_text};
+use history::{Expect, OpId, Outcome, Reply, quoted, txn_reply_text};
 use kvapi::ChangePage;
 use sim_check::lin::Counterexample;
 use sim_model::system::controller::ControllerReply;
@@ -35,29 +35,29 @@ impl fmt::Display for Versioned<'_> {
     }
 }
 
-pub fn describe_call(call: &Call) -> String {
+pub fn describe_call(call: &KvCall) -> String {
     match call {
-        Call::Get { key } => format!("get {}", Text(key)),
-        Call::Put { key, value } => format!("put {} {}", Text(key), Text(value)),
-        Call::Append { key, value } => format!("append {} {}", Text(key), Text(value)),
-        Call::Delete { key } => format!("delete {}", Text(key)),
-        Call::Cas { key, expect: Expect::Version(version), value } => {
+        KvCall::Get { key } => format!("get {}", Text(key)),
+        KvCall::Put { key, value } => format!("put {} {}", Text(key), Text(value)),
+        KvCall::Append { key, value } => format!("append {} {}", Text(key), Text(value)),
+        KvCall::Delete { key } => format!("delete {}", Text(key)),
+        KvCall::Cas { key, expect: Expect::Version(version), value } => {
             format!("put {} {} if at v{version}", Text(key), Text(value))
         }
-        Call::Cas { key, expect: Expect::Value(Some(held)), value } => {
+        KvCall::Cas { key, expect: Expect::Value(Some(held)), value } => {
             format!("put {} {} if it is {}", Text(key), Text(value), Text(held))
         }
-        Call::Cas { key, expect: Expect::Value(None), value } => {
+        KvCall::Cas { key, expect: Expect::Value(None), value } => {
             format!("put {} {} if absent", Text(key), Text(value))
         }
-        Call::Cas { key, expect: Expect::Present, value } => {
+        KvCall::Cas { key, expect: Expect::Present, value } => {
             format!("put {} {} if present", Text(key), Text(value))
         }
-        Call::Scan { prefix, limit, after } => {
+        KvCall::Scan { prefix, limit, after } => {
             let after = after.as_ref().map(|key| format!(" after {}", Text(key)));
             format!("scan {}{}, at most {limit} keys", Text(prefix), after.unwrap_or_default())
         }
-        Call::Txn(txn) => txn_text(txn),
+        KvCall::Txn(txn) => transaction_text(txn),
     }
 }
 
@@ -131,10 +131,10 @@ impl fmt::Display for ControllerResult<'_> {
 }
 
 /// The operations that contradict each other.
-pub fn describe_window(history: &History, window: &Counterexample) -> String {
+pub fn describe_window(history: HistoryView<'_>, window: &Counterexample) -> String {
     const MAX_OPERATIONS: usize = 12;
     let describe = |id: &OpId| {
-        let op = &history.operations[id.0];
+        let op = history.operation(*id);
         let (returned, result) = match &op.outcome {
             Outcome::Ok { reply, at } => (Some(at), Ok(reply)),
             Outcome::Fail { at } => (Some(at), Err(CallError::Refused)),
@@ -145,7 +145,7 @@ pub fn describe_window(history: &History, window: &Counterexample) -> String {
             "\n    e{}: client {} invokes: {}; {returned}{}",
             op.invoked.nth,
             op.process,
-            describe_call(&op.call),
+            describe_call(&op.to_call()),
             OperationResult(Some(result))
         )
     };

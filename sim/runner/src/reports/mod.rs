@@ -9,6 +9,7 @@ pub(crate) use operators::{OperatorReport, OperatorStep};
 
 use bytes::Bytes;
 use history::Call;
+use history::internal::KvCall;
 use labrpc::sim::Observed;
 use labrpc::{Index, NodeId, Term};
 use sim_model::system::controller::{ControllerReply, ControllerRequest};
@@ -62,7 +63,7 @@ pub(super) enum ServiceReport {
 #[derive(Clone, Debug, Hash)]
 pub(super) enum ClientReport {
     /// An operation on a key/value service begins.
-    Invoked { process: u32, call: Call },
+    Invoked { process: u32, call: KvCall },
     /// An operation on a key/value service ends.
     Returned {
         process: u32,

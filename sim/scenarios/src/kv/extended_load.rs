@@ -4,7 +4,8 @@
 use labrpc::Rng;
 use sim_kit::builder::PlanBuilder;
 use sim_model::history::internal::MAX_KEY;
-use sim_model::plan::{ExpireOption, ExtendedCall, KvOp, Op, Plan, PlannedCommand};
+use sim_model::internal::PlannedCall;
+use sim_model::plan::{ExpireOption, KvOp, Op, Plan, PlannedCommand};
 
 /// The share of the seeds with transactions, and of their transactions, in parts per million.
 const SEEDS: u32 = 500_000;
@@ -28,12 +29,12 @@ pub fn add_extended_calls(builder: &PlanBuilder, plan: &mut Plan) {
         let key = txn.ops[0].key.as_bytes();
         let key = String::from_utf8_lossy(kvapi::hash_tag(key).unwrap_or(key)).into_owned();
         let call = if rng.chance(clears) {
-            ExtendedCall::Clear { store_of: key.clone(), listed: *rng.pick(&[0, 2, 1_024]) }
+            PlannedCall::Clear { store_of: key.clone(), listed: *rng.pick(&[0, 2, 1_024]) }
         } else {
             let keys = super::transaction_load::keys_beside(&key);
             let commands = 0..*rng.pick(&[1, 1, 1, 2, 3]);
             let draw = |nth| command(&mut rng, &keys, format!("x{count}.{nth};"));
-            ExtendedCall::Redis(commands.map(draw).collect())
+            PlannedCall::Redis(commands.map(draw).collect())
         };
         *op = at_an_edge(&mut edges, &key).unwrap_or(call).to_op();
     }
@@ -43,20 +44,20 @@ pub fn add_extended_calls(builder: &PlanBuilder, plan: &mut Plan) {
 }
 
 /// Sometimes, a call just within or just beyond a rule of the store.
-fn at_an_edge(rng: &mut Rng, key: &str) -> Option<ExtendedCall> {
+fn at_an_edge(rng: &mut Rng, key: &str) -> Option<PlannedCall> {
     let beyond = rng.below(2) as usize;
     Some(match rng.below(100) {
         0..3 => {
-            ExtendedCall::MixedClear { store_of: format!("{{{key}}}.none"), guarded: beyond > 0 }
+            PlannedCall::MixedClear { store_of: format!("{{{key}}}.none"), guarded: beyond > 0 }
         }
         3 => {
             let key = "z".repeat(MAX_KEY + beyond);
-            ExtendedCall::Redis(vec![PlannedCommand::Delex { key, equal: true }])
+            PlannedCall::Redis(vec![PlannedCommand::Delex { key, equal: true }])
         }
         // Each copy counts as 64 KiB, so 64 copies with their keys are too large.
         4 => {
             let (from, to) = (format!("{{{key}}}.none"), key.into());
-            ExtendedCall::Redis(vec![PlannedCommand::Rename { from, to, nx: false }; 63 + beyond])
+            PlannedCall::Redis(vec![PlannedCommand::Rename { from, to, nx: false }; 63 + beyond])
         }
         _ => return None,
     })

@@ -6,8 +6,8 @@ use labrpc::Rng;
 use labrpc::sim::SimDuration;
 use sim_kit::builder::PlanBuilder;
 use sim_model::history::internal::MAX_TTL_MILLIS;
-use sim_model::internal::{Pipeline, PipelineStep};
-use sim_model::plan::{ClientProtocol, ExtendedCall, Op, Plan, PlannedOp, PlannedTtl, Verb};
+use sim_model::internal::{Pipeline, PipelineStep, PlannedCall};
+use sim_model::plan::{ClientProtocol, Op, Plan, PlannedOp, PlannedTtl, Verb};
 use std::collections::BTreeSet;
 
 /// The share of the seeds without a focus that have pipelines, in parts per million.
@@ -49,7 +49,7 @@ pub(crate) fn add_pipelines(builder: &PlanBuilder, plan: &mut Plan) {
         let home = if rng.chance(500_000) { keys[0].clone() } else { key };
         let ops = TxnLoad::of_commands(own, expiring, via);
         let mut load = PipelineLoad { rng: &mut rng, ops, keys: &keys, home, count, values: 0 };
-        *op = ExtendedCall::Pipeline(Pipeline { via, steps: load.steps(via) }).to_op();
+        *op = PlannedCall::Pipeline(Pipeline { via, steps: load.steps(via) }).to_op();
     }
     if count > 0 {
         plan.sampled.push(format!("{count} pipelines of Redis and memcached"));

@@ -13,11 +13,11 @@ mod values;
 #[cfg(test)]
 mod tests;
 
-use super::{Counterexample, KeyAccess, Partition, PartitionOp, Partitions, Timed};
+use super::{Counterexample, Partition, PartitionOp, Partitions, Timed};
 use crate::SearchWatch;
 use bytes::Bytes;
-use history::internal::cleared_store;
-use history::{Call, History, OpId};
+use history::internal::{HistoryView, cleared_store};
+use history::{History, OpId};
 use model::{KeyStep, TxnSteps};
 use search::{DeadEnd, TxnSearchResult};
 use std::collections::BTreeSet;
@@ -34,6 +34,7 @@ pub(super) enum ComponentVerdict {
 
 /// The keys of a component, and the operations on them.
 pub(super) struct KeyComponent<'h> {
+    view: HistoryView<'h>,
     /// Sorted.
     keys: Vec<&'h [u8]>,
     /// The operations in the order of a [`Partition`], each with the position of its first key.
@@ -57,23 +58,21 @@ impl<'h> KeyComponent<'h> {
         }
         // The partition of each key has the transactions that clear its store.
         let mut clears = BTreeSet::new();
-        accesses.retain(|(_, op)| match op.access {
-            KeyAccess::Call(Call::Txn(txn), _) if cleared_store(txn).is_some() => {
-                clears.insert(op.id)
-            }
-            _ => true,
-        });
+        let view = partitions.view;
+        let is_clear =
+            |id| view.operation(id).txn().is_some_and(|txn| cleared_store(&txn).is_some());
+        accesses.retain(|(_, op)| !is_clear(op.id) || clears.insert(op.id));
         accesses.sort_by_key(|(_, op)| (op.returned == super::NEVER, op.invoked));
-        KeyComponent { keys, accesses }
+        KeyComponent { view, keys, accesses }
     }
 
     /// Searches for a linearization, with at most about `memory` bytes.
-    pub fn check(&self, history: &History, memory: usize, watch: &SearchWatch) -> ComponentVerdict {
-        let (mut model, ops) = translate::translate(&self.keys, &self.accesses);
+    pub fn check(&self, memory: usize, watch: &SearchWatch) -> ComponentVerdict {
+        let (mut model, ops) = translate::translate(self.view, &self.keys, &self.accesses);
         match search::search(&mut model, &ops, memory, watch) {
             TxnSearchResult::Linearizable => ComponentVerdict::Ok,
             TxnSearchResult::NotLinearizable(end) => {
-                ComponentVerdict::Violated(self.explain(history, &ops, &end))
+                ComponentVerdict::Violated(self.explain(self.view.history, &ops, &end))
             }
             TxnSearchResult::LimitReached => ComponentVerdict::LimitReached,
         }

@@ -4,33 +4,45 @@ use super::model::{KeyStep, KeyTest, Sighting, StepEffect, TxnModel, TxnSteps};
 use super::values::{ValueId, ValueTable};
 use crate::lin::{KeyAccess, PartitionOp, Timed};
 use bytes::Bytes;
-use history::internal::{ClearedStore, action_of, cleared_store, condition_of};
+use history::internal::{ClearedStore, HistoryView, cleared_store};
 use history::{Call, Expect, Reply, ReportedKey, Value};
-use kvapi::internal::Action;
-use kvapi::{KeyGuard, OpResult, OpStatus, Precondition, Requirement, Ttl, Txn, TxnOp, TxnReply};
+use kvapi::internal::{Action, KeyOp, Transaction};
+use kvapi::{KeyGuard, OpResult, OpStatus, Precondition, Requirement, Ttl, TxnReply};
 use std::collections::BTreeSet;
 
 /// The model and the operations, in the same order. `keys` is sorted. Each access has the position
 /// of its key, or of the first key of its transaction.
 pub fn translate(
+    history: HistoryView<'_>,
     keys: &[&[u8]],
     accesses: &[(usize, PartitionOp<'_>)],
 ) -> (TxnModel, Vec<Timed<TxnSteps>>) {
     let mut observed = BTreeSet::new();
     accesses.iter().for_each(|(_, op)| collect_observed(op.access, &mut observed));
-    let has = |is_wanted: fn(&TxnOp) -> bool| {
-        accesses.iter().any(|(_, op)| {
-            matches!(op.access, KeyAccess::Call(Call::Txn(txn), _) if txn.ops.iter().any(is_wanted))
-        })
-    };
-    let has_prepends = has(|op| matches!(action_of(op), Action::Prepend(_)));
+    let txns = Vec::from_iter(accesses.iter().map(|(_, op)| history.operation(op.id).txn()));
+    let all_ops = || txns.iter().flatten().flat_map(|txn| &txn.ops);
+    for op in all_ops() {
+        if let Action::Require { test, .. } = &op.action
+            && let Requirement::Equal(value) | Requirement::Unequal(value) = test
+        {
+            observed.insert(value.clone());
+        }
+    }
+    let has = |is_wanted: fn(&KeyOp) -> bool| all_ops().any(is_wanted);
+    let has_prepends = has(|op| matches!(op.action, Action::Prepend(_)));
     let mut translator = Translator { keys, values: ValueTable::new(observed, has_prepends) };
-    translator.values.has_rewrites =
-        has(|op| matches!(action_of(op), Action::SetRange { .. } | Action::AddDecimal(_)));
+    translator.values.has_rewrites = has(is_rewrite);
     let mut counts_versions = vec![false; keys.len()];
     let mut ops = Vec::new();
-    for (key, PartitionOp { access, invoked, returned, .. }) in accesses {
-        let op = translator.access(*key, *access).unwrap_or(TxnSteps::Any(Vec::new()));
+    for ((key, PartitionOp { access, invoked, returned, .. }), txn) in accesses.iter().zip(&txns) {
+        let op = match (txn, access) {
+            (Some(txn), KeyAccess::Call(_, None)) => translator.txn(txn, None),
+            (Some(txn), KeyAccess::Call(_, Some(Reply::Txn(reply)))) => {
+                translator.txn(txn, Some(reply))
+            }
+            _ => translator.access(*key, *access),
+        };
+        let op = op.unwrap_or(TxnSteps::Any(Vec::new()));
         for step in op.steps() {
             counts_versions[step.key] |= matches!(step.seen.version, Some(1..))
                 || matches!(step.test, KeyTest::Version(1..));
@@ -40,19 +52,21 @@ pub fn translate(
     (TxnModel { values: translator.values, counts_versions, is_incomplete: false }, ops)
 }
 
+/// Whether the model needs the bytes of any old value to compute the new one.
+fn is_rewrite(op: &KeyOp) -> bool {
+    use Action::*;
+    match op.action {
+        SetRange { .. } | AddDecimal(_) => true,
+        Read | Set { .. } | Append(_) | Prepend(_) | Delete | Touch(_) => false,
+        Incr(_) | IncrUnsigned(_) | DecrUnsigned(_) => false,
+        Require { .. } | CopyPrevious | Clear { .. } => false,
+    }
+}
+
 /// Adds the values that an operation returned or expected.
 fn collect_observed(access: KeyAccess<'_>, observed: &mut BTreeSet<Bytes>) {
     if let KeyAccess::Call(Call::Cas { expect: Expect::Value(value), .. }, _) = access {
         observed.extend(value.clone());
-    }
-    if let KeyAccess::Call(Call::Txn(txn), _) = access {
-        for op in &txn.ops {
-            if let Action::Require { test, .. } = action_of(op)
-                && let Requirement::Equal(value) | Requirement::Unequal(value) = test
-            {
-                observed.insert(value);
-            }
-        }
     }
     match access {
         KeyAccess::Listed(value, _) => observed.extend([Bytes::copy_from_slice(value)]),
@@ -75,10 +89,6 @@ struct Translator<'a> {
 impl Translator<'_> {
     fn access(&mut self, key: usize, access: KeyAccess<'_>) -> Option<TxnSteps> {
         let step = match access {
-            KeyAccess::Call(Call::Txn(txn), None) => return self.txn(txn, None),
-            KeyAccess::Call(Call::Txn(txn), Some(Reply::Txn(reply))) => {
-                return self.txn(txn, Some(reply));
-            }
             KeyAccess::Call(call, reply) => self.call(key, call, reply)?,
             KeyAccess::Listed(value, version) => {
                 read(key, self.found(Some(&Bytes::copy_from_slice(value)), version)?)
@@ -116,9 +126,9 @@ impl Translator<'_> {
         };
         let action = match call {
             Call::Put { value, .. } | Call::Cas { value, .. } => {
-                Action::Set { value, flags: 0, ttl: Ttl::Never }
+                Action::Set { value: value.clone(), flags: 0, ttl: Ttl::Never }
             }
-            Call::Append { value, .. } => Action::Append(value),
+            Call::Append { value, .. } => Action::Append(value.clone()),
             Call::Delete { .. } => Action::Delete,
             Call::Get { .. } | Call::Scan { .. } | Call::Txn(_) => Action::Read,
         };
@@ -131,7 +141,7 @@ impl Translator<'_> {
             },
             _ => KeyTest::Always,
         };
-        let effect = self.effect(action, None, reply.is_some());
+        let effect = self.effect(&action, None, reply.is_some());
         Some(KeyStep { test, effect, status: reply.map(|_| status), ..read(key, seen) })
     }
 
@@ -142,7 +152,7 @@ impl Translator<'_> {
         Some(Sighting { value, version: (version != 0).then_some(version), ..present() })
     }
 
-    fn txn(&mut self, txn: &Txn, reply: Option<&TxnReply>) -> Option<TxnSteps> {
+    fn txn(&mut self, txn: &Transaction, reply: Option<&TxnReply>) -> Option<TxnSteps> {
         let results = match reply {
             None => None,
             Some(TxnReply::Committed(results)) if results.len() == txn.ops.len() => Some(results),
@@ -170,7 +180,7 @@ impl Translator<'_> {
     fn clear(
         &mut self,
         clear: ClearedStore,
-        op: &TxnOp,
+        op: &KeyOp,
         result: Option<&OpResult>,
     ) -> Option<TxnSteps> {
         let seen = result.map_or(Some(Sighting::default()), |result| self.seen(op, result))?;
@@ -199,11 +209,11 @@ impl Translator<'_> {
 
     fn op(
         &mut self,
-        op: &TxnOp,
-        previous: Option<&TxnOp>,
+        op: &KeyOp,
+        previous: Option<&KeyOp>,
         result: Option<&OpResult>,
     ) -> Option<KeyStep> {
-        let test = match condition_of(op) {
+        let test = match op.condition {
             Precondition::Always => KeyTest::Always,
             Precondition::Absent => KeyTest::Version(0),
             Precondition::Present => KeyTest::Present,
@@ -217,15 +227,15 @@ impl Translator<'_> {
         {
             seen.version = seen.version.or(Some(version));
         }
-        let (test, dependents) = match (action_of(op), previous) {
-            (Action::Require { test, next }, _) => (self.requirement(test), next),
+        let (test, dependents) = match (&op.action, previous) {
+            (Action::Require { test, next }, _) => (self.requirement(test.clone()), *next),
             (Action::CopyPrevious, None) | (Action::Clear { .. }, _) => (KeyTest::Never, 0),
             _ => (test, 0),
         };
         Some(KeyStep {
             test,
             dependents,
-            effect: self.effect(action_of(op), previous, result.is_some()),
+            effect: self.effect(&op.action, previous, result.is_some()),
             returns_value: op.returns_value,
             status: result.map(|result| result.status),
             ..read(self.position(&op.key), seen)
@@ -243,7 +253,7 @@ impl Translator<'_> {
         }
     }
 
-    fn seen(&mut self, op: &TxnOp, result: &OpResult) -> Option<Sighting> {
+    fn seen(&mut self, op: &KeyOp, result: &OpResult) -> Option<Sighting> {
         let seen = match ReportedKey::of(result.before) {
             ReportedKey::Nothing => Sighting::default(),
             ReportedKey::Absent => ABSENT,
@@ -272,8 +282,8 @@ impl Translator<'_> {
 
     fn effect(
         &mut self,
-        action: Action<'_>,
-        previous: Option<&TxnOp>,
+        action: &Action,
+        previous: Option<&KeyOp>,
         has_returned: bool,
     ) -> StepEffect {
         // To hide a part is slow, and pays off only if it makes optional operations equal.
@@ -281,25 +291,27 @@ impl Translator<'_> {
             let id = if has_returned { ValueTable::exact } else { ValueTable::part };
             id(&mut self.values, bytes.clone())
         };
-        match action {
+        match *action {
             // `Translator::clear` takes a `Clear` that is all of its transaction.
             Action::Read | Action::Require { .. } | Action::Clear { .. } => StepEffect::Read,
-            Action::Append(bytes) => StepEffect::Append(part(bytes)),
-            Action::Prepend(bytes) => StepEffect::Prepend(part(bytes)),
+            Action::Append(ref bytes) => StepEffect::Append(part(bytes)),
+            Action::Prepend(ref bytes) => StepEffect::Prepend(part(bytes)),
             Action::Delete | Action::Set { ttl: Ttl::Millis(0), .. } => {
                 StepEffect::Touch(Ttl::Millis(0))
             }
-            Action::Set { value, flags, ttl } => {
+            Action::Set { ref value, flags, ttl } => {
                 StepEffect::Set { value: self.values.whole(value.clone()), flags, ttl }
             }
             Action::Touch(ttl) => StepEffect::Touch(ttl),
             Action::Incr(by) => StepEffect::Incr(by),
             Action::IncrUnsigned(by) => StepEffect::IncrUnsigned(i128::from(by)),
             Action::DecrUnsigned(by) => StepEffect::IncrUnsigned(-i128::from(by)),
-            Action::SetRange { offset, bytes } => {
+            Action::SetRange { offset, ref bytes } => {
                 StepEffect::SetRange(offset as usize, self.values.exact(bytes.clone()))
             }
-            Action::AddDecimal(amount) => StepEffect::AddDecimal(self.values.exact(amount.clone())),
+            Action::AddDecimal(ref amount) => {
+                StepEffect::AddDecimal(self.values.exact(amount.clone()))
+            }
             Action::CopyPrevious => {
                 previous.map_or(StepEffect::Read, |it| StepEffect::Copy(self.position(&it.key)))
             }

@@ -6,7 +6,7 @@ mod watchers;
 mod writes;
 
 use handovers::Handovers;
-use history::Call;
+use history::internal::KvCall;
 use labrpc::sim::NodeSet;
 use labrpc::{Event, NodeId, Time};
 use sim_model::internal::{ClusterListing, ClusterProcedure, ClusterResult, ClusterStep};
@@ -71,7 +71,7 @@ impl ClusterOracle {
     }
 
     /// A client begins an operation.
-    pub fn invoked(&mut self, now: Time, process: u32, call: &Call) {
+    pub fn invoked(&mut self, now: Time, process: u32, call: &KvCall) {
         self.writes.invoked(now, process, call);
     }
 

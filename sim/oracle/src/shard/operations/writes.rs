@@ -2,8 +2,7 @@
 //! deletes.
 
 use bytes::Bytes;
-use history::Call;
-use history::internal::escaped;
+use history::internal::{KvCall, escaped};
 use labrpc::Time;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,16 +24,18 @@ pub(super) struct ClientWrites {
 }
 
 impl ClientWrites {
-    pub(super) fn invoked(&mut self, now: Time, process: u32, call: &Call) {
+    pub(super) fn invoked(&mut self, now: Time, process: u32, call: &KvCall) {
         self.open.remove(&process);
         let (key, value) = match call {
-            Call::Put { key, value } => (key, Some(value.clone())),
-            Call::Delete { key } => (key, None),
-            Call::Get { .. } | Call::Scan { .. } => return,
-            Call::Append { key, .. } | Call::Cas { key, .. } => {
+            KvCall::Put { key, value } => (key, Some(value.clone())),
+            KvCall::Delete { key } => (key, None),
+            KvCall::Get { .. } | KvCall::Scan { .. } => return,
+            KvCall::Append { key, .. } | KvCall::Cas { key, .. } => {
                 return self.unjudged.extend([key.clone()]);
             }
-            Call::Txn(txn) => return self.unjudged.extend(txn.ops.iter().map(|op| op.key.clone())),
+            KvCall::Txn(txn) => {
+                return self.unjudged.extend(txn.ops.iter().map(|op| op.key.clone()));
+            }
         };
         let writes = self.by_key.entry(key.clone()).or_default();
         self.open.insert(process, (key.clone(), writes.len()));

@@ -42,7 +42,7 @@ impl Referee for RunReferee {
     }
 
     fn invoked(&self, client: u32, call: Call) {
-        self.lab.report(&ClientReport::Invoked { process: client, call });
+        self.lab.report(&ClientReport::Invoked { process: client, call: call.into() });
     }
 
     fn returned(&self, client: u32, result: Result<Reply, CallError>) {

@@ -19,8 +19,8 @@ impl Narrator for RaftNarrator {
 
     fn command_text(&self, system: &dyn SystemUnderTest, group: u32, command: &[u8]) -> String {
         let Some(kv) = system.as_kv() else { return describe(command) };
-        let entry = kv.decode_command(group, command);
-        entry.map_or(String::new(), |entry| format!(" {}", describe_call(&entry.call)))
+        let [entry] = &kv.decode_calls(group, command)[..] else { return String::new() };
+        format!(" {}", describe_call(&entry.call))
     }
 
     fn commit_unit(&self) -> Option<&'static str> {

@@ -4,8 +4,7 @@ use super::store::PlainStore;
 use crate::lin::tests::random::Dice;
 use bytes::Bytes;
 use history::{At, Call, Expect, History, Key, OpId, Outcome, Reply, ReportedKey};
-use kvapi::internal::Action;
-use kvapi::{KeyGuard, OpKind, Precondition, Requirement, Ttl, Txn, TxnOp, TxnReply};
+use kvapi::{ExtendedOp, KeyGuard, OpKind, Precondition, Requirement, Ttl, Txn, TxnOp, TxnReply};
 
 /// The parameters of a random history.
 #[derive(Clone, Copy, Debug)]
@@ -125,10 +124,10 @@ fn op(dice: &mut Dice, mix: ClientMix, earlier: &PlainStore, nth: u64) -> TxnOp 
             ];
             return dice.pick(&tests).clone().of(key, 1 + dice.below(2) as u32);
         }
-        b'w' => return Action::SetRange { offset: dice.below(5) as u32, bytes: &value }.on(key),
-        b'f' => return Action::AddDecimal(&"0.5".into()).on(key),
-        b'y' => return Action::CopyPrevious.on(key),
-        b'x' => return Action::Clear { shards: 1, listed: 0 }.on(key),
+        b'w' => return ExtendedOp::SetRange { offset: dice.below(5) as u32, bytes: value }.on(key),
+        b'f' => return ExtendedOp::AddDecimal("0.5".into()).on(key),
+        b'y' => return ExtendedOp::CopyPrevious.on(key),
+        b'x' => return ExtendedOp::Clear { shards: 1, listed: 0 }.on(key),
         b's' => OpKind::set(value),
         b't' => OpKind::Set { value, flags: dice.below(3) as u32, ttl },
         b'n' => OpKind::set(dice.below(100).to_string()),

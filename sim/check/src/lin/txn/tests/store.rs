@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use history::{Call, Expect, Key, Reply};
-use kvapi::internal::Action;
+use kvapi::internal::{Action, KeyOp};
 use kvapi::{
     KeyInfo, OpKind, OpResult, OpStatus, Precondition, Requirement, Ttl, Txn, TxnOp, TxnReply,
     decimal_sum,
@@ -69,7 +69,7 @@ impl PlainStore {
         let (mut results, mut skipped) = (Vec::new(), 0..0);
         for (nth, op) in txn.ops.iter().enumerate() {
             let mut result = self.run(&TxnOp { kind: OpKind::Read, ..op.clone() });
-            result.status = match op.action() {
+            result.status = match KeyOp::from(op.clone()).action {
                 _ if skipped.contains(&nth) => OpStatus::ConditionFailed,
                 Action::Require { test, next } if !self.meets(&op.key, &test) => {
                     skipped = nth..nth + 1 + next as usize;
@@ -96,7 +96,7 @@ impl PlainStore {
         }
     }
 
-    fn extend(&mut self, op: Action<'_>, key: &Key, earlier: &[TxnOp]) -> OpStatus {
+    fn extend(&mut self, op: Action, key: &Key, earlier: &[TxnOp]) -> OpStatus {
         let old = self.keys.get(key).map(|(value, _)| value.to_vec());
         match op {
             Action::SetRange { offset, bytes } => {
@@ -105,7 +105,7 @@ impl PlainStore {
                 start.resize(offset as usize, 0);
                 self.write(key, [start, bytes.to_vec(), end].concat().into());
             }
-            Action::AddDecimal(by) => match decimal_sum(old.as_deref().unwrap_or(b"0"), by) {
+            Action::AddDecimal(by) => match decimal_sum(old.as_deref().unwrap_or(b"0"), &by) {
                 Ok(sum) => _ = self.write(key, sum.into()),
                 Err(status) => return status,
             },

@@ -26,10 +26,13 @@ use crate::reports::ClientReport;
 use crate::reports::display::describe_call;
 use bytes::Bytes;
 use futures::FutureExt;
+use history::internal::KvCall;
 use history::{Call, Expect, Reply};
-use kvapi::{ChangePage, Txn};
+use kvapi::ChangePage;
+use kvapi::internal::Transaction;
 use labrpc::{NodeId, Rng, Time};
-use sim_model::plan::{ClientProtocol, ExtendedCall, Knobs, KvOp};
+use sim_model::internal::PlannedCall;
+use sim_model::plan::{ClientProtocol, Knobs, KvOp};
 use sim_model::system::controller::{Controller, ControllerRequest};
 use sim_model::system::kv::{CallError, ChangesRequest, ClerkReply, ClerkSetup, KvClerk};
 use std::collections::BTreeMap;
@@ -129,7 +132,7 @@ impl ClientWorker for Worker {
                 let what =
                     format!("no command of {protocol:?}: `sim` lacks its feature `protocols`");
                 self.client.shared.add_unreached(what);
-                is_known(&self.call(Call::Txn(txn), Route::Leader).await)
+                is_known(&self.call(KvCall::Txn(txn), Route::Leader).await)
             }
             #[cfg(feature = "protocols")]
             ResolvedOp::Extended(call) => self.call_extended(call).await,
@@ -159,15 +162,27 @@ impl Worker {
     }
 
     /// Calls the key/value service.
-    async fn call(&mut self, call: Call, route: Route) -> CallResult {
+    async fn call(&mut self, call: KvCall, route: Route) -> CallResult {
         let process = self.process;
         self.client.lab.report(&ClientReport::Invoked { process, call: call.clone() });
         let clerk = self.clerk.as_mut().expect("the plan fits the system under test");
         let deadline = self.client.deadline();
-        let result = match route {
-            Route::Leader => self.client.unless_stopped(clerk.call(&call, deadline)).await,
-            Route::TwoClerks => self.client.unless_stopped(clerk.call_twice(&call, deadline)).await,
-            Route::AnyServer => {
+        let result = match (call.clone().into_plain(), route) {
+            // Plans send transactions only to the leader.
+            (Err(txn), _) => {
+                let replies =
+                    self.client.unless_stopped(clerk.call_batch(vec![txn], deadline)).await;
+                replies.map(|replies| {
+                    <[_; 1]>::try_from(replies?).map(|[it]| it).or(Err(CallError::Unknown))
+                })
+            }
+            (Ok(call), Route::Leader) => {
+                self.client.unless_stopped(clerk.call(&call, deadline)).await
+            }
+            (Ok(call), Route::TwoClerks) => {
+                self.client.unless_stopped(clerk.call_twice(&call, deadline)).await
+            }
+            (Ok(call), Route::AnyServer) => {
                 let reply = clerk.read_replica(&call, false, deadline);
                 let reply = self.client.unless_stopped(reply).await;
                 reply.map(|reply| reply.map(|reply| reply.answer))
@@ -185,13 +200,13 @@ impl Worker {
         }
         self.client.lab.report(&ClientReport::Returned { process, result: result.clone() });
         let error = match call {
-            Call::Txn(_) if excess.is_none() => error.map(|error| self.as_claimed(error)),
+            KvCall::Txn(_) if excess.is_none() => error.map(|error| self.as_claimed(error)),
             _ => error,
         };
         // A service need not support these operations.
         let is_optional = matches!(
             call,
-            Call::Cas { .. } | Call::Delete { .. } | Call::Scan { .. } | Call::Txn(_)
+            KvCall::Cas { .. } | KvCall::Delete { .. } | KvCall::Scan { .. } | KvCall::Txn(_)
         );
         if let Some(error) = error.filter(|error| !is_optional || *error != CallError::Unsupported)
         {
@@ -202,7 +217,7 @@ impl Worker {
 
     /// Describes how an operation exceeds a limit, if the service claims to have the limits of
     /// `kvapi`.
-    fn excess(&self, call: &Call) -> Option<String> {
+    fn excess(&self, call: &KvCall) -> Option<String> {
         let is_claimed = self.client.shared.system.capabilities().transactions;
         if is_claimed { limits::excess(call, |key| self.shard_of(key)) } else { None }
     }
@@ -259,7 +274,9 @@ impl Worker {
                 let client = self.client.number;
                 self.client.lab.report(&ClientReport::StaleRead { client, call, reply });
             }
-            Some(Err(error)) => self.client.failed(describe_call(&call), false, error, deadline),
+            Some(Err(error)) => {
+                self.client.failed(describe_call(&call.into()), false, error, deadline)
+            }
             None => {}
         }
         true
@@ -292,10 +309,10 @@ fn error<T>(result: &Option<Result<T, CallError>>) -> Option<CallError> {
 
 /// An operation of the plan, with the values that it depends on filled in.
 enum ResolvedOp {
-    Call(Call, Route),
+    Call(KvCall, Route),
     /// A transaction as a command of Redis or memcached.
-    Command(ClientProtocol, Txn),
-    Extended(ExtendedCall),
+    Command(ClientProtocol, Transaction),
+    Extended(PlannedCall),
     Watch {
         prefix: Bytes,
         store_of: Bytes,
@@ -346,7 +363,7 @@ impl LastSeen {
                 return ResolvedOp::Controller(ControllerRequest::SetServers(*group, servers));
             }
             KvOp::Custom(op) => {
-                return ResolvedOp::Extended(ExtendedCall::parse(op).expect("the plan is valid"));
+                return ResolvedOp::Extended(PlannedCall::parse(op).expect("the plan is valid"));
             }
             KvOp::UseQuorums(_) | KvOp::SetVirtualNodes { .. } => {
                 unreachable!("the plan fits the system under test")
@@ -357,33 +374,33 @@ impl LastSeen {
             }
             KvOp::Txn(planned) => match (planned.via, self.in_transactions.resolve(planned)) {
                 (Some(protocol), txn) => return ResolvedOp::Command(protocol, txn),
-                (None, txn) => Call::Txn(txn),
+                (None, txn) => KvCall::Txn(txn),
             },
             KvOp::GetAnywhere { key, stale: true } => {
                 return ResolvedOp::StaleRead(Call::Get { key: bytes(key) });
             }
-            KvOp::Get { key } | KvOp::GetAnywhere { key, .. } => Call::Get { key: bytes(key) },
-            KvOp::Put { key, value } => Call::Put { key: bytes(key), value: bytes(value) },
+            KvOp::Get { key } | KvOp::GetAnywhere { key, .. } => KvCall::Get { key: bytes(key) },
+            KvOp::Put { key, value } => KvCall::Put { key: bytes(key), value: bytes(value) },
             KvOp::Append { key, value } | KvOp::AppendTwice { key, value } => {
-                Call::Append { key: bytes(key), value: bytes(value) }
+                KvCall::Append { key: bytes(key), value: bytes(value) }
             }
-            KvOp::Delete { key } => Call::Delete { key: bytes(key) },
+            KvOp::Delete { key } => KvCall::Delete { key: bytes(key) },
             KvOp::Cas { key, by_version, value } => {
                 let (key, value) = (bytes(key), bytes(value));
                 let (held, version) = self.keys.get(&key).cloned().unwrap_or((None, 0));
                 let expect =
                     if *by_version { Expect::Version(version) } else { Expect::Value(held) };
-                Call::Cas { key, expect, value }
+                KvCall::Cas { key, expect, value }
             }
             KvOp::Update { key, value } => {
-                Call::Cas { key: bytes(key), expect: Expect::Present, value: bytes(value) }
+                KvCall::Cas { key: bytes(key), expect: Expect::Present, value: bytes(value) }
             }
             KvOp::Scan { prefix, limit } => {
-                Call::Scan { prefix: bytes(prefix), limit: *limit, after: None }
+                KvCall::Scan { prefix: bytes(prefix), limit: *limit, after: None }
             }
             KvOp::NextPage { limit } => {
                 let (prefix, after) = self.scan.clone();
-                Call::Scan { prefix, limit: *limit, after }
+                KvCall::Scan { prefix, limit: *limit, after }
             }
         };
         let route = match op {
@@ -394,24 +411,24 @@ impl LastSeen {
         ResolvedOp::Call(call, route)
     }
 
-    fn update(&mut self, call: &Call, reply: &Reply) {
+    fn update(&mut self, call: &KvCall, reply: &Reply) {
         match (call, reply) {
-            (Call::Get { key }, Reply::Value { value, version })
-            | (Call::Cas { key, .. }, Reply::CasFailed { value, version }) => {
+            (KvCall::Get { key }, Reply::Value { value, version })
+            | (KvCall::Cas { key, .. }, Reply::CasFailed { value, version }) => {
                 self.keys.insert(key.clone(), (value.clone(), *version));
             }
             (
-                Call::Put { key, value } | Call::Cas { key, value, .. },
+                KvCall::Put { key, value } | KvCall::Cas { key, value, .. },
                 Reply::Written { version },
             ) => {
                 self.keys.insert(key.clone(), (Some(value.clone()), *version));
             }
-            (Call::Delete { key } | Call::Append { key, .. }, _) => _ = self.keys.remove(key),
-            (Call::Scan { prefix, after, .. }, Reply::Entries { items, more, .. }) => {
+            (KvCall::Delete { key } | KvCall::Append { key, .. }, _) => _ = self.keys.remove(key),
+            (KvCall::Scan { prefix, after, .. }, Reply::Entries { items, more, .. }) => {
                 let last = items.last().map(|(key, ..)| key).or(after.as_ref());
                 self.scan = (prefix.clone(), last.filter(|_| *more).cloned());
             }
-            (Call::Txn(txn), Reply::Txn(reply)) => self.in_transactions.update(txn, reply),
+            (KvCall::Txn(txn), Reply::Txn(reply)) => self.in_transactions.update(txn, reply),
             _ => {}
         }
     }

@@ -1,7 +1,7 @@
 //! Passes the commands that a key/value service applies or refuses to the checks.
 
 use super::RaftMonitor;
-use history::Call;
+use history::internal::KvCall;
 use labrpc::Index;
 use labrpc::sim::EventTime;
 use sim_model::system::kv::LogPosition;
@@ -18,8 +18,7 @@ impl RaftMonitor {
     ) {
         let LogPosition { group: number, .. } = group.log_position(index);
         let Some(kv) = self.ledger.system.as_kv() else { return };
-        let single = kv.decode_command(number, command);
-        let entries = single.map_or_else(|| kv.decode_batch(number, command), |entry| vec![entry]);
+        let entries = kv.decode_calls(number, command);
         let Some(first) = entries.first() else {
             for tick in kv.decode_ticks(number, command) {
                 let violation = self.oracles.ticked((group, index), tick, &mut self.marks);
@@ -29,10 +28,10 @@ impl RaftMonitor {
         };
         if executed {
             for entry in &entries {
-                let violation = self.oracles.operation_executed(stamp, group, index, entry);
+                let violation = self.oracles.call_executed(stamp, group, index, entry);
                 self.ledger.violate_if(violation);
             }
-        } else if self.oracles.has_executed(group, index, first) {
+        } else if self.oracles.has_executed_call(group, index, first) {
             self.marks.operation_duplicated();
         }
     }
@@ -48,16 +47,15 @@ impl RaftMonitor {
         let LogPosition { group: number, .. } = group.log_position(index);
         let Some(kv) = self.ledger.system.as_kv() else { return };
         let call = if is_query {
-            kv.decode_query(number, request)
+            kv.decode_query(number, request).map(KvCall::from)
         } else {
-            let entry = kv.decode_command(number, request);
-            entry.or_else(|| kv.decode_batch(number, request).pop()).map(|entry| entry.call)
+            kv.decode_calls(number, request).pop().map(|entry| entry.call)
         };
         let violation = match call {
             // A scan reads several shards. The report does not say which of them the server refused
             // to read.
-            Some(Call::Scan { .. }) => return self.marks.scan_refused(),
-            Some(call) => self.oracles.operation_refused(stamp, group, index, &call),
+            Some(KvCall::Scan { .. }) => return self.marks.scan_refused(),
+            Some(call) => self.oracles.call_refused(stamp, group, index, &call),
             None => None,
         };
         self.ledger.violate_if(violation);

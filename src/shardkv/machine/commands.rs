@@ -1,0 +1,72 @@
+//! Passes each command of the log to the part of the group that executes it.
+
+use super::ShardKv;
+use crate::rsm::sessions::{ApplyOutcome, SessionId};
+use crate::rsm::writes::AppliesWrites;
+use crate::shardkv::bugs::bug;
+use crate::shardkv::operation::GroupReply;
+use crate::shardkv::write::GroupWrite;
+use labrpc::Index;
+
+impl AppliesWrites for ShardKv {
+    type Write = GroupWrite;
+
+    fn apply_write(&mut self, command: &GroupWrite) -> GroupReply {
+        match command {
+            // A client's command needs a session and goes through `apply_write_once`.
+            GroupWrite::Client(_) | GroupWrite::ClientOnce { .. } => GroupReply::Changed(false),
+            GroupWrite::AdoptConfig(config) => GroupReply::Changed(self.adopt(config)),
+            GroupWrite::InstallPiece { shard, config, offset, total, piece } => {
+                GroupReply::Changed(self.install(*shard, *config, *offset, *total, piece))
+            }
+            GroupWrite::DeleteFrozenCopy { shard, config } => self.delete(*shard, *config),
+            GroupWrite::ConfirmDeletion { shard, config } => {
+                GroupReply::Changed(self.awaiting_delete.remove(&(*shard, *config)).is_some())
+            }
+            GroupWrite::Ticks(ticks) => {
+                self.tick(ticks);
+                GroupReply::Changed(true)
+            }
+        }
+    }
+
+    fn apply_write_once(
+        &mut self,
+        index: Index,
+        by: (SessionId, u64),
+        command: &GroupWrite,
+    ) -> ApplyOutcome<GroupReply> {
+        match command.of_client() {
+            Some((command, token)) => self.execute(
+                index,
+                by,
+                (command, if bug!(self, TokenIgnored) { None } else { token }),
+            ),
+            // Clients must not send the group's own commands.
+            None => ApplyOutcome::Refused(GroupReply::Changed(false)),
+        }
+    }
+
+    fn cached_outcome(
+        &self,
+        (session, seq): (SessionId, u64),
+        command: &GroupWrite,
+        is_leader: bool,
+    ) -> Option<ApplyOutcome<GroupReply>> {
+        let Some((command, _)) = command.of_client() else {
+            return Some(ApplyOutcome::Refused(GroupReply::Changed(false)));
+        };
+        let shard = self.shard_of(command.key());
+        match self.refusal(shard) {
+            None => Some(
+                self.owned.rows().get(&shard)?.cached_reply(session, seq)?.map(GroupReply::Done),
+            ),
+            // An optimization: it keeps most commands for other groups out of the log. `execute`
+            // rejects the rest.
+            Some(refusal) if is_leader && !bug!(self, WriteRevivesDeletedShard) => {
+                Some(ApplyOutcome::Refused(refusal))
+            }
+            Some(_) => None,
+        }
+    }
+}
