@@ -2,11 +2,10 @@
 //! `docs/reference/history-format.md` describes the format.
 
 use super::call::KvCall;
-use super::file::{EventOrder, HistoryError, HistoryFile, HistoryOptions};
 use super::txn_json::{self, Fields};
 use super::view::OperationView;
 use super::write::name;
-use super::{Call, Expect, History, ProcessId, Reply, Value, quoted};
+use super::{Call, Expect, ProcessId, Reply, Value, quoted};
 use bytes::Bytes;
 use serde_json::{Map, Value as Json};
 
@@ -28,39 +27,6 @@ pub enum ObjectModel {
     /// `get`, `put`, `append`, `delete`, `cas`, `scan` and `txn`. `read` and `write` are synonyms
     /// of the first two.
     Kv,
-}
-
-impl History {
-    /// Parses a history: JSON objects or EDN maps, one on each line or all in one array. Their
-    /// order is the order of events. [`HistoryFile`] also reads files whose meaning is less clear.
-    ///
-    /// # Errors
-    /// [`ParseError`] for a history in a newer format, or for the first invalid entry.
-    pub fn parse(text: &str, model: ObjectModel) -> Result<History, ParseError> {
-        History::parse_with_absent(text, model, None)
-    }
-
-    /// Parses the history of a system in which an absent key reads as the value `absent`: see
-    /// [`History::absent`].
-    ///
-    /// # Errors
-    /// [`ParseError`] for the first entry that is invalid, or that cannot be checked with `absent`.
-    pub fn parse_with_absent(
-        text: &str,
-        model: ObjectModel,
-        absent: Option<Value>,
-    ) -> Result<History, ParseError> {
-        let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-        let (order, versions) = (Some(EventOrder::Lines), Some(true));
-        let options = HistoryOptions { absent, order, versions, ..HistoryOptions::new(model) };
-        let why = match HistoryFile::read(&|| Ok(Box::new(text.as_bytes())), &options) {
-            Ok(file) if file.txns.is_none() => return Ok(file.history),
-            Ok(_) => "the transactions of Elle need `HistoryFile::read`".into(),
-            Err(HistoryError::Invalid(error)) => return Err(error),
-            Err(other) => other.to_string(),
-        };
-        Err(ParseError { place: "the history".into(), why })
-    }
 }
 
 /// The call of an invocation.
@@ -293,7 +259,7 @@ fn number(entry: &Map<String, Json>, name: &str) -> Result<u64, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::At;
+    use crate::{At, History};
 
     fn error(text: &str) -> String {
         History::parse(text, ObjectModel::Kv).expect_err("it is malformed").to_string()
