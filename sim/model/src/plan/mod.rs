@@ -12,6 +12,7 @@ pub(crate) mod extended;
 mod keys;
 mod knobs;
 mod kv;
+mod layout;
 pub(crate) mod lock_delay;
 mod message_class;
 pub(crate) mod operator;
@@ -312,11 +313,9 @@ impl Plan {
         ops
     }
 
-    /// The plan as JSON, ending with a newline.
+    /// The plan as JSON, with one step on each line and a newline at the end.
     pub fn to_json(&self) -> String {
-        let mut text = serde_json::to_string_pretty(self).expect("a plan serializes to JSON");
-        text.push('\n');
-        text
+        layout::one_step_per_line(&serde_json::to_string(self).expect("a plan serializes to JSON"))
     }
 
     // --- building plans

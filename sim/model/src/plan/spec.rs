@@ -5,6 +5,7 @@
 //! convert, in `compat`.
 
 use super::keys::PlanKeys;
+use super::layout::one_step_per_line;
 use super::lock_delay::LockDelay;
 use super::operator::Operator;
 use super::{OwnSetting, Plan, SETTINGS, SettingInfo};
@@ -69,7 +70,7 @@ impl RunSpec {
 
     /// The text of its file, ending with a newline.
     pub fn to_json(&self) -> String {
-        serde_json::to_string_pretty(self).expect("a plan serializes to JSON") + "\n"
+        one_step_per_line(&serde_json::to_string(self).expect("a plan serializes to JSON"))
     }
 
     /// Checks the settings that belong to a system.
