@@ -43,7 +43,6 @@ mod shardmaster_basic;
 mod shardmaster_rebalance;
 mod slow_transfers;
 mod swarms;
-mod tidy;
 mod triggers;
 mod world;
 

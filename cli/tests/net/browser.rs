@@ -1,16 +1,16 @@
 //! A browser for synchronous tests, which `fantoccini` controls through chromedriver.
 
 use crate::sandbox::{free_port, has_tool, wait_until};
-use fantoccini::wd::{Capabilities, WebDriverCompatibleCommand};
-use fantoccini::{Client, ClientBuilder};
-use hyper::Method;
-use hyper_util::client::legacy::connect::HttpConnector;
 use serde_json::{Value, json};
 use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use testkit::fantoccini::wd::{Capabilities, WebDriverCompatibleCommand};
+use testkit::fantoccini::{Client, ClientBuilder};
+use testkit::hyper::Method;
+use testkit::hyper_util::client::legacy::connect::HttpConnector;
+use testkit::url::{ParseError, Url};
 use tokio::runtime::{Builder, Runtime};
-use url::{ParseError, Url};
 
 /// A headless Chromium with one page.
 pub struct Browser {
@@ -69,7 +69,7 @@ impl Browser {
     /// Presses and releases a key for each character.
     #[cfg(feature = "zoo")]
     pub fn press(&self, keys: &str) {
-        use fantoccini::actions::{InputSource, KeyAction, KeyActions};
+        use testkit::fantoccini::actions::{InputSource, KeyAction, KeyActions};
         let strokes =
             keys.chars().flat_map(|value| [KeyAction::Down { value }, KeyAction::Up { value }]);
         let keyboard = strokes.fold(KeyActions::new("keyboard".into()), KeyActions::then);

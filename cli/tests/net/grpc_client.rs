@@ -3,16 +3,16 @@
 
 use crate::recorder::{KvBackend, OperationError};
 use bytes::Bytes;
-use http_body_util::{BodyExt, Full};
-use hyper::client::conn::http2::{SendRequest, handshake};
-use hyper::{HeaderMap, Request};
-use hyper_util::rt::{TokioExecutor, TokioIo};
 use server::gateway::grpc::messages::{
     AppendRequest, ConditionTest, GetRequest, GetResponse, Message, PutRequest, PutResponse,
     WriteCondition,
 };
 use sim::history::{Call, Expect, Reply};
 use std::time::Duration;
+use testkit::http_body_util::{BodyExt, Full};
+use testkit::hyper::client::conn::http2::{SendRequest, handshake};
+use testkit::hyper::{HeaderMap, Request};
+use testkit::hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 

@@ -4,14 +4,14 @@
 use crate::recorder::{KvBackend, OperationError};
 use crate::sandbox::{TIMEOUT, text};
 use bytes::Bytes;
-use http_body_util::{BodyExt, Full};
-use hyper::client::conn::http1::{SendRequest, handshake};
-use hyper::header::{AUTHORIZATION, HOST, IF_MATCH, IF_NONE_MATCH};
-use hyper::http::request::Builder;
-use hyper::{Request, Response};
-use hyper_util::rt::TokioIo;
 use sim::history::{Call, Expect, Reply};
 use std::time::Duration;
+use testkit::http_body_util::{BodyExt, Full};
+use testkit::hyper::client::conn::http1::{SendRequest, handshake};
+use testkit::hyper::header::{AUTHORIZATION, HOST, IF_MATCH, IF_NONE_MATCH};
+use testkit::hyper::http::request::Builder;
+use testkit::hyper::{Request, Response};
+use testkit::hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
@@ -83,7 +83,7 @@ impl HttpClient {
 async fn exchange(
     connection: &mut SendRequest<Full<Bytes>>,
     request: Request<Full<Bytes>>,
-) -> hyper::Result<Response<Bytes>> {
+) -> testkit::hyper::Result<Response<Bytes>> {
     let (head, body) = connection.send_request(request).await?.into_parts();
     Ok(Response::from_parts(head, body.collect().await?.to_bytes()))
 }

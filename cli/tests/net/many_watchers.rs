@@ -3,13 +3,13 @@
 use crate::grpc_client::framed;
 use crate::sandbox::{Sandbox, TIMEOUT, args, free_http_ports};
 use bytes::Bytes;
-use http_body_util::{BodyExt, Full};
-use hyper::Request;
-use hyper::body::Incoming;
-use hyper::client::conn::{http1, http2};
-use hyper_util::rt::{TokioExecutor, TokioIo};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use server::gateway::grpc::messages::{Message, WatchRequest, WatchResponse};
+use testkit::http_body_util::{BodyExt, Full};
+use testkit::hyper::Request;
+use testkit::hyper::body::Incoming;
+use testkit::hyper::client::conn::{http1, http2};
+use testkit::hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::net::TcpStream;
 
 /// Both protocols together reach the limit of a node.

@@ -2,7 +2,7 @@
 //!
 //! A check that calls a function of the store repeats the mistakes of that function. So this module
 //! implements the specification in the comments of `kvapi` a second time, by other methods. It uses
-//! only the data types of `kvapi`, and no store uses this module. `tests/it/tidy` checks both.
+//! only the data types of `kvapi`, and no store uses this module. `tests/tidy` checks both.
 
 mod decimal;
 mod operations;

@@ -3,3 +3,6 @@
 pub mod gauge;
 pub mod tape;
 pub mod tool;
+
+#[cfg(feature = "web")]
+pub use {fantoccini, http_body_util, hyper, hyper_util, url};

@@ -1,6 +1,6 @@
 //! Reads the text files of the repository.
 
-use crate::tidy::path::{Path, paths};
+use crate::path::{Path, paths};
 use proc_macro2::{LineColumn, Literal, TokenStream, TokenTree};
 use std::collections::BTreeMap;
 use std::fs;

@@ -4,7 +4,7 @@
 //! reads syntax, so it does not see definitions inside macros. Types in `compat` modules do not
 //! count: earlier releases chose their names.
 
-use crate::tidy::source::Source;
+use crate::source::Source;
 use std::collections::BTreeMap;
 use syn::Item;
 use syn::visit::{self, Visit};

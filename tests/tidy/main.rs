@@ -11,6 +11,7 @@
 
 mod allow;
 mod area;
+mod build_once;
 mod layout;
 mod lost_paths;
 mod one_protocol;
@@ -32,6 +33,10 @@ struct Finding {
     message: String,
 }
 
+fn repository() -> &'static std::path::Path {
+    std::path::Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap()
+}
+
 /// Returns the violations in one file.
 fn examine(source: &Source) -> Vec<Finding> {
     let mut findings: Vec<Finding> =
@@ -44,7 +49,7 @@ fn examine(source: &Source) -> Vec<Finding> {
 /// One test applies all rules, because parsing the tree takes most of the time.
 #[test]
 fn the_tree_is_tidy() {
-    let tree = source::tree(crate::repository());
+    let tree = source::tree(repository());
     assert_complete(&tree);
     one_protocol::assert_one_caller(&tree);
     own_rules::assert_no_shared_logic(&tree);
@@ -55,7 +60,7 @@ fn the_tree_is_tidy() {
         }
     }
     report += &[type_names::repeated_names(&tree), layout::circles(&tree)].concat().join("\n");
-    assert!(report.is_empty(), "these lines break the rules of `tests/it/tidy`:\n{report}");
+    assert!(report.is_empty(), "these lines break the rules of `tests/tidy`:\n{report}");
 }
 
 /// If the walk missed files, the rules would pass without checking them.
@@ -66,7 +71,7 @@ fn assert_complete(tree: &[Source]) {
         "labrpc/src/sim/world.rs",
         "sim/runner/src/lib.rs",
         "src/raft/core.rs",
-        "tests/it/tidy/mod.rs",
+        "tests/tidy/main.rs",
         ".cargo/config.toml",
         "Cargo.lock",
     ] {

@@ -4,7 +4,7 @@
 //! The forbidden strings are split into two parts because this file is checked as well.
 
 use super::{Report, caught};
-use crate::tidy::source::Source;
+use crate::source::Source;
 
 /// Forbidden strings in lower case, with the reason. A string matches only as a whole word.
 const WORDS: &[(&str, &str)] = &[

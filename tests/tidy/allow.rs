@@ -2,8 +2,8 @@
 //!
 //! An exception that is unused or has no reason is a violation too.
 
-use crate::tidy::Finding;
-use crate::tidy::source::{Source, literals};
+use crate::Finding;
+use crate::source::{Source, literals};
 use proc_macro2::{LineColumn, Literal};
 
 /// The start of an exception. It is split because this file is checked as well.
@@ -81,7 +81,7 @@ fn exceptions(source: &Source) -> Vec<Exception> {
 
 fn examined(code: &str) -> Vec<String> {
     let source = Source::new("src/raft/core.rs", &format!("//! Planted.\n{code}\n"));
-    let findings = crate::tidy::examine(&source).into_iter();
+    let findings = crate::examine(&source).into_iter();
     findings.map(|finding| format!("{}:{}", finding.line, finding.rule)).collect()
 }
 

@@ -1,7 +1,7 @@
 //! Limits the length of files and of lines of text. Clippy limits that of functions.
 
 use super::{Report, caught};
-use crate::tidy::source::{Code, Source};
+use crate::source::{Code, Source};
 
 const FILE: usize = 600;
 const LINE: usize = 100;

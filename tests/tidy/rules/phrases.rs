@@ -7,7 +7,7 @@
 
 use super::length::without_link_targets;
 use super::{Report, caught, each_attribute};
-use crate::tidy::source::{Code, Source, literals};
+use crate::source::{Code, Source, literals};
 use proc_macro2::{Ident, TokenStream, TokenTree};
 use syn::visit::Visit;
 

@@ -8,8 +8,8 @@ mod phrases;
 mod private_references;
 mod pure;
 
-use crate::tidy::Finding;
-use crate::tidy::source::{Code, Source};
+use crate::Finding;
+use crate::source::{Code, Source};
 use proc_macro2::{Delimiter, Group, Ident, TokenStream, TokenTree};
 
 /// Reports a violation: its line, and how to fix it.

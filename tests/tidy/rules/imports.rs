@@ -2,9 +2,9 @@
 //! may import only those before it. Pure files of a lab import only data and functions without I/O.
 
 use super::{Report, caught};
-use crate::tidy::area::{self, WATCHED, World};
-use crate::tidy::path::Path;
-use crate::tidy::source::{Code, Source};
+use crate::area::{self, WATCHED, World};
+use crate::path::Path;
+use crate::source::{Code, Source};
 
 /// The imports that a pure file may use: plain data, and operations on it.
 const PURE: &[&str] = &[
@@ -89,7 +89,7 @@ pub fn check(source: &Source, code: &Code, report: Report<'_>) {
     let Some(area) = area::of(&source.path) else {
         return report(
             1,
-            "this file belongs to no area: add it to one in tests/it/tidy/area.rs".into(),
+            "this file belongs to no area: add it to one in tests/tidy/area.rs".into(),
         );
     };
     for path in &code.paths {

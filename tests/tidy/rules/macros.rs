@@ -2,8 +2,8 @@
 //! programs. Clippy forbids `dbg!` and unfinished code.
 
 use super::{Report, caught, each_attribute, each_name};
-use crate::tidy::area;
-use crate::tidy::source::{Code, Source};
+use crate::area;
+use crate::source::{Code, Source};
 use proc_macro2::TokenTree;
 
 const PRINTS: &[&str] = &["print", "println", "eprint", "eprintln"];

@@ -1,7 +1,7 @@
 //! Requires a module comment that says why the file exists.
 
 use super::{Report, caught};
-use crate::tidy::source::{Code, Source};
+use crate::source::{Code, Source};
 
 /// Checks a file.
 pub fn check(source: &Source, _: &Code, report: Report<'_>) {

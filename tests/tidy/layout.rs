@@ -1,7 +1,7 @@
 //! Keeps the imports between folders and files in one direction. This rule needs the whole tree.
 
-use crate::tidy::path::module_of;
-use crate::tidy::source::Source;
+use crate::path::module_of;
+use crate::source::Source;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// No two files below these folders import each other, not even through others.

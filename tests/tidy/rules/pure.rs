@@ -4,8 +4,8 @@
 //! The same seed must produce the same run in every process and on every thread.
 
 use super::{Report, caught, each_name};
-use crate::tidy::area::{self, World};
-use crate::tidy::source::{Code, Source};
+use crate::area::{self, World};
+use crate::source::{Code, Source};
 use proc_macro2::TokenTree;
 use syn::spanned::Spanned;
 use syn::visit::Visit;
