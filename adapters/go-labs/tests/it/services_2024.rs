@@ -1,7 +1,6 @@
 //! The services in `go-2024` pass, and each of their planted mistakes fails.
 
-mod fixture;
-
+use crate::fixture;
 use serde_json::json;
 use sim::scenario::Suite;
 use std::sync::LazyLock;
