@@ -17,17 +17,23 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # A program needs a C library as new as that of its build, at most.
-        runner: [ubuntu-22.04, ubuntu-22.04-arm, macos-15]
+        # A program may need a C library as new as that of its build, so Linux uses an old one.
+        include:
+          - { runner: ubuntu-24.04, container: "buildpack-deps:jammy" }
+          - { runner: ubuntu-24.04-arm, container: "buildpack-deps:jammy" }
+          - { runner: macos-15, container: "" }
     runs-on: ${{ matrix.runner }}
+    container: ${{ matrix.container }}
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v5
       - uses: dtolnay/rust-toolchain@1.95.0
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache: false
+      # The checkout belongs to another user than the one in the container.
+      - run: git config --global --add safe.directory "*"
       - run: scripts/package.sh --out target/archives
       - run: scripts/check-install.sh --quick target/archives/*.tar.gz
       - uses: actions/upload-artifact@v5

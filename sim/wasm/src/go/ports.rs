@@ -96,7 +96,7 @@ impl GoBuild {
     #[doc(hidden)]
     pub fn with_sockets(self) -> Result<GoBuild, String> {
         self.ported_or(|plain, why| {
-            Err(plain.refusal(format!("this Go gets no sockets: {why}; use Go 1.21 to 1.26")))
+            Err(plain.refusal(format!("this Go gets no sockets: {why}; use Go 1.21 to 1.27")))
         })
     }
 
