@@ -35,7 +35,7 @@ impl HistoryView<'_> {
         String::from_utf8(lines).expect("JSON is text")
     }
 
-    fn write(self, out: &mut impl io::Write) -> io::Result<()> {
+    fn write(self, out: &mut dyn io::Write) -> io::Result<()> {
         let mut lines: Vec<((At, u8), LineContent<'_>)> = Vec::new();
         let mut open = BTreeMap::new();
         for operation in self.operations() {

@@ -51,7 +51,7 @@ pub fn inspect(args @ InspectArgs { dir, keys, encoded, at, json }: &InspectArgs
         let stored = found.state.iter().flat_map(|state| &state.keys);
         let format = KeyFormat::new(false, *encoded);
         let line = |InspectedKey { key, value, .. }: &InspectedKey| format.line(key, Some(value));
-        print(stored.flat_map(line).collect::<Vec<u8>>())?;
+        print(Vec::from_iter(stored.map(line)).concat())?;
     } else {
         print(found.to_string())?;
     }

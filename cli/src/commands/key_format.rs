@@ -50,7 +50,7 @@ impl KeyFormat {
         if let Some(value) = value {
             line.push(b'\t');
             match self.encoded || self.is_terminal {
-                true => line.extend(escape(value, &[]).bytes()),
+                true => line.extend(escape(value, &[]).as_bytes()),
                 false => line.extend(value),
             }
         }
@@ -60,7 +60,7 @@ impl KeyFormat {
 
     /// A line for each sibling of a key.
     pub fn lines(self, key: &[u8], values: &[Bytes]) -> Vec<u8> {
-        values.iter().flat_map(|value| self.line(key, Some(value))).collect()
+        Vec::from_iter(values.iter().map(|value| self.line(key, Some(value)))).concat()
     }
 
     fn key(self, key: &[u8]) -> Vec<u8> {

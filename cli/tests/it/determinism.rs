@@ -2,7 +2,7 @@
 //! trace. The regression plans of fixed bugs pass.
 
 use sim::internal::{RunSpec, run_spec};
-use sim::lin::{self, Kv, Limits, Verdict};
+use sim::lin::{Limits, Verdict};
 use sim::oracle::Mark;
 use sim::runner::{Record, RunSummary};
 use sim::scenario::{Scenario, Suite};
@@ -136,7 +136,10 @@ fn regression_plans_pass_and_still_cover_their_situations() {
                 assert!(trace.split_once(first).is_some_and(|it| it.1.contains(second)), "{trace}");
             }
             Proof::HardHistory => {
-                let verdict = lin::check(&report.history, &Kv, Limits { memory: 32 << 20 });
+                let verdict = sim::internal::check_store(
+                    (&report.history).into(),
+                    Limits { memory: 32 << 20 },
+                );
                 assert!(matches!(verdict, Verdict::Unknown(_)), "{name}: {verdict}");
             }
             Proof::Bug(..) if !cfg!(feature = "zoo") => {}

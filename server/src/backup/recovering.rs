@@ -3,6 +3,7 @@
 use super::BackupError;
 use super::file::{BackupWriter, through_draft};
 use crate::client::Client;
+use futures::future::BoxFuture;
 use shardlab::internal::cluster::{BackupSink, RecoveryReport, SavedKey};
 use std::path::{Path, PathBuf};
 
@@ -11,23 +12,32 @@ use std::path::{Path, PathBuf};
 ///
 /// # Errors
 /// [`BackupError`].
-pub async fn save_survivors(
-    client: &Client,
-    path: Option<&Path>,
-) -> Result<Option<(RecoveryReport, u64)>, BackupError> {
-    let Some(path) = path else {
-        let mut keys = KeyCounter(0);
-        return Ok(client.procedures().recover(&mut keys).await?.map(|report| (report, keys.0)));
-    };
-    // The error `None` discards the draft.
-    let save = |draft: PathBuf| async move {
-        let mut writer = BackupWriter::create(&draft)?;
-        let report = client.procedures().recover(&mut writer).await.map_err(BackupError::from)?;
-        let report = report.ok_or(None)?;
-        let coverage = writer.finish(client.cluster_id(), report.shards, report.missing.clone())?;
-        Ok::<_, Option<BackupError>>(Some((report, coverage.summary.keys)))
-    };
-    through_draft(path, save).await.or_else(|error| error.map_or(Ok(None), Err))
+#[inline(never)]
+pub fn save_survivors<'a>(
+    client: &'a Client,
+    path: Option<&'a Path>,
+) -> BoxFuture<'a, Result<Option<(RecoveryReport, u64)>, BackupError>> {
+    Box::pin(async move {
+        let Some(path) = path else {
+            let mut keys = KeyCounter(0);
+            return Ok(client
+                .procedures()
+                .recover(&mut keys)
+                .await?
+                .map(|report| (report, keys.0)));
+        };
+        // The error `None` discards the draft.
+        let save = |draft: PathBuf| async move {
+            let mut writer = BackupWriter::create(&draft)?;
+            let report =
+                client.procedures().recover(&mut writer).await.map_err(BackupError::from)?;
+            let report = report.ok_or(None)?;
+            let coverage =
+                writer.finish(client.cluster_id(), report.shards, report.missing.clone())?;
+            Ok::<_, Option<BackupError>>(Some((report, coverage.summary.keys)))
+        };
+        through_draft(path, save).await.or_else(|error| error.map_or(Ok(None), Err))
+    })
 }
 
 struct KeyCounter(u64);

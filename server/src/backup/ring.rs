@@ -5,6 +5,7 @@ use super::file::{BackupReader, BackupWriter, Part, through_draft};
 use crate::ring::connection::ring_access;
 use crate::ring::{RingConnection, RingFile};
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use shardlab::internal::ring as procedures;
 use shardlab::ring::{Object, RingError};
@@ -55,29 +56,40 @@ pub async fn save(
     ring: &RingConnection,
     path: &Path,
 ) -> Result<RingSummary, RingBackupError> {
-    let lww_prefixes = file.lww_prefixes.iter().cloned().collect();
-    let mut summary = RingSummary { ring: file.ring, lww_prefixes, keys: 0, bytes: 0 };
-    let write = |draft: PathBuf| async move {
-        let (mut writer, mut part, mut size) = (BackupWriter::for_ring(&draft)?, Vec::new(), 0);
-        let save = |objects: Vec<(Bytes, Object)>| {
-            summary.count(&objects);
-            for (key, object) in objects {
-                size += key.len() as u64 + object.size();
-                part.push((key, object));
-                if size >= PART_BYTES {
-                    writer.write(&Part::Objects(std::mem::take(&mut part)))?;
-                    size = 0;
+    save_boxed(file, ring, path).await
+}
+
+#[inline(never)]
+fn save_boxed<'a>(
+    file: &'a RingFile,
+    ring: &'a RingConnection,
+    path: &'a Path,
+) -> BoxFuture<'a, Result<RingSummary, RingBackupError>> {
+    Box::pin(async move {
+        let lww_prefixes = file.lww_prefixes.iter().cloned().collect();
+        let mut summary = RingSummary { ring: file.ring, lww_prefixes, keys: 0, bytes: 0 };
+        let write = |draft: PathBuf| async move {
+            let (mut writer, mut part, mut size) = (BackupWriter::for_ring(&draft)?, Vec::new(), 0);
+            let save = |objects: Vec<(Bytes, Object)>| {
+                summary.count(&objects);
+                for (key, object) in objects {
+                    size += key.len() as u64 + object.size();
+                    part.push((key, object));
+                    if size >= PART_BYTES {
+                        writer.write(&Part::Objects(std::mem::take(&mut part)))?;
+                        size = 0;
+                    }
                 }
-            }
-            Ok::<(), RingBackupError>(())
+                Ok::<(), RingBackupError>(())
+            };
+            procedures::back_up(ring_access(ring), save).await?;
+            writer.write(&Part::Objects(part))?;
+            writer.write(&Part::RingEnd(summary.clone()))?;
+            writer.sync()?;
+            Ok(summary)
         };
-        procedures::back_up(ring_access(ring), save).await?;
-        writer.write(&Part::Objects(part))?;
-        writer.write(&Part::RingEnd(summary.clone()))?;
-        writer.sync()?;
-        Ok(summary)
-    };
-    through_draft(path, write).await
+        through_draft(path, write).await
+    })
 }
 
 /// Reads a whole backup, and verifies its checksums and totals.
@@ -102,10 +114,20 @@ pub fn verify(path: &Path) -> Result<RingSummary, BackupError> {
 /// # Errors
 /// [`RingBackupError`]. The ring may have a part of the keys.
 pub async fn restore(ring: &RingConnection, path: &Path) -> Result<(), RingBackupError> {
-    let mut reader = BackupReader::for_ring(path)?;
-    let next_part = || match reader.next_part()? {
-        Part::Objects(objects) => Ok(Some(objects)),
-        _ => Ok(None),
-    };
-    procedures::restore(ring_access(ring), next_part).await
+    restore_boxed(ring, path).await
+}
+
+#[inline(never)]
+fn restore_boxed<'a>(
+    ring: &'a RingConnection,
+    path: &'a Path,
+) -> BoxFuture<'a, Result<(), RingBackupError>> {
+    Box::pin(async move {
+        let mut reader = BackupReader::for_ring(path)?;
+        let next_part = || match reader.next_part()? {
+            Part::Objects(objects) => Ok(Some(objects)),
+            _ => Ok(None),
+        };
+        procedures::restore(ring_access(ring), next_part).await
+    })
 }

@@ -3,6 +3,7 @@
 use super::file::{BackupReader, BackupWriter, Position, file_error, through_draft};
 use super::{BackupError, Coverage, Summary};
 use crate::client::Client;
+use futures::future::BoxFuture;
 use shardlab::internal::cluster::{BackupSink, SaveError, SavedKey};
 use shardlab::rsm::download::Unavailable;
 use std::io;
@@ -43,18 +44,22 @@ struct BackupJob<'a> {
     may_be_partial: bool,
 }
 
-impl BackupJob<'_> {
-    async fn run(self, path: &Path) -> Result<Coverage, BackupError> {
-        let save = |draft: PathBuf| async move {
-            let coverage = self.save_shards(BackupWriter::create(&draft)?).await?;
-            let replaces_complete = || BackupReader::finds_complete(path);
-            if !coverage.missing.is_empty() && replaces_complete() {
-                let problem = "a partial backup does not replace a complete one; use another file";
-                return Err(file_error(path)(io::Error::other(problem)));
-            }
-            Ok(coverage)
-        };
-        through_draft(path, save).await
+impl<'a> BackupJob<'a> {
+    #[inline(never)]
+    fn run(self, path: &'a Path) -> BoxFuture<'a, Result<Coverage, BackupError>> {
+        Box::pin(async move {
+            let save = |draft: PathBuf| async move {
+                let coverage = self.save_shards(BackupWriter::create(&draft)?).await?;
+                let replaces_complete = || BackupReader::finds_complete(path);
+                if !coverage.missing.is_empty() && replaces_complete() {
+                    let problem =
+                        "a partial backup does not replace a complete one; use another file";
+                    return Err(file_error(path)(io::Error::other(problem)));
+                }
+                Ok(coverage)
+            };
+            through_draft(path, save).await
+        })
     }
 
     async fn save_shards(self, mut writer: BackupWriter) -> Result<Coverage, BackupError> {

@@ -22,7 +22,8 @@ impl IsolatedRuns {
     pub(crate) fn run(&self, spec: &RunSpec, limit: Duration) -> Option<RunSummary> {
         let idle = lock(&self.0).pop();
         let (mut process, messages) = idle.or_else(start)?;
-        let (job, spec) = (Job::of(&spec.plan), Some(spec.clone()));
+        let job = Job::of(&spec.plan);
+        let spec = Some(spec.to_json());
         let watch = Some(TaskWatch { limit, width: 0, expects_crash: false });
         process.send(&Task { id: 0, job, spec, trace_file: None, watch }).ok()?;
         loop {

@@ -11,7 +11,7 @@ use crate::internal::RunSpec;
 use crate::runner::Record;
 use crate::scenario::Suite;
 use serde::{Deserialize, Serialize};
-use sim_runner::internal::run_spec;
+use sim_runner::internal::{run_spec, summary_from_json, summary_to_json};
 use std::io::{BufRead, Write};
 use std::time::Duration;
 use timeline::text::Screen;
@@ -30,9 +30,10 @@ pub(super) struct Task {
     /// Identifies the task in messages.
     pub id: u64,
     pub job: Job,
-    /// The run, unless it is that of the seed. If it hangs, the worker ends without a report.
+    /// The run as JSON, unless it is that of the seed. If it hangs, the worker ends without a
+    /// report. With a `RunSpec` here, this package would compile its own parser of plans.
     #[serde(default)]
-    pub spec: Option<RunSpec>,
+    pub spec: Option<String>,
     /// Write the trace to this file.
     #[serde(default)]
     pub trace_file: Option<std::path::PathBuf>,
@@ -59,9 +60,31 @@ pub(super) enum WorkerMessage {
     /// How far the current run has come, if it takes long.
     Progress(String),
     /// The worker finished the task with this id.
+    #[serde(skip)]
     Finished(u64, Box<crate::runner::RunSummary>),
     /// The current run hung or crashed. The worker ends after this message.
     Stuck { cause: HangCause, limit: Duration, text: String },
+}
+
+impl WorkerMessage {
+    /// The message as one line. A summary has hundreds of numbers, so the runner converts it.
+    fn to_line(&self) -> serde_json::Result<String> {
+        match self {
+            Self::Finished(id, summary) => {
+                Ok(format!("finished {id} {}", summary_to_json(summary)))
+            }
+            other => serde_json::to_string(other),
+        }
+    }
+
+    pub(super) fn from_line(line: &[u8]) -> Option<WorkerMessage> {
+        let line = str::from_utf8(line).ok()?;
+        let Some(finished) = line.strip_prefix("finished ") else {
+            return serde_json::from_str(line).ok();
+        };
+        let (id, summary) = finished.split_once(' ')?;
+        Some(Self::Finished(id.parse().ok()?, Box::new(summary_from_json(summary)?)))
+    }
 }
 
 /// Executes tasks until the parent closes the pipe. Returns false if the prefix is missing, a task
@@ -85,7 +108,8 @@ pub fn run_worker(suites: &[Suite]) -> bool {
         if announce(&prefix, task.id).is_err() {
             return false;
         }
-        let spec = task.spec.clone().unwrap_or_else(|| task.job.spec(suites));
+        let spec = task.spec.as_deref().map_or_else(|| Ok(task.job.spec(suites)), RunSpec::parse);
+        let Ok(spec) = spec else { return false };
         let suite = suites.iter().find(|suite| suite.name == task.job.suite);
         let system = &suite.expect("the parent knows the same suites").system;
         let records = task.trace_file.is_some() || task.watch.is_some_and(|it| it.expects_crash);
@@ -140,7 +164,7 @@ fn announce(prefix: &str, id: u64) -> std::io::Result<()> {
 /// Sends a message. It begins with a line break, because the code under test may have printed an
 /// incomplete line.
 fn send(prefix: &str, message: &WorkerMessage) -> std::io::Result<()> {
-    let line = format!("\n{prefix}{}\n", serde_json::to_string(message)?);
+    let line = format!("\n{prefix}{}\n", message.to_line()?);
     let mut out = std::io::stdout().lock();
     out.write_all(line.as_bytes())?;
     out.flush()

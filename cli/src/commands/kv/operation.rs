@@ -250,7 +250,7 @@ async fn scan(
     loop {
         let missing = limit - found.len() as u64;
         let (items, more) = client.scan_next(&mut cursor, missing).await?;
-        print(items.iter().flat_map(line).collect::<Vec<u8>>())?;
+        print(Vec::from_iter(items.iter().map(line)).concat())?;
         found.extend(items.into_iter().map(|(key, _)| key));
         if !more {
             return Ok(found);

@@ -2,8 +2,9 @@
 
 use crate::history::{Call, History, Operation, Outcome, Reply};
 use crate::levels::{ConsistencyLevel, LevelVerdict, check_levels};
-use crate::lin::{Kv, Limits, check};
+use crate::lin::Limits;
 use crate::scenario::comparison::{OUTAGE_START, STALENESS_DELAY};
+use sim_check::internal::check_store;
 use std::ops::Range;
 
 /// The results of one store under one fault.
@@ -60,7 +61,7 @@ impl Observations {
                 self.stale_reads += usize::from(is_stale(history, operation));
             }
         }
-        let verdict = check(history, &Kv, Limits::default());
+        let verdict = check_store(history.into(), Limits::default());
         // A small limit, because the table has no column for the search for a sequential order.
         let levels = check_levels(history, &verdict, Limits { memory: 1 << 20 });
         self.runs += 1;
