@@ -4,7 +4,8 @@
 #   scripts/compare-etcd.sh [options]
 #
 # scripts/etcd/README.md describes the method, and --help lists the options. SHARDLAB names the
-# program to measure; by default the script builds it with `--profile dist`.
+# program to measure; by default the script builds it, without the simulator. PROFILE names the
+# profile of the build (release); `dist` is that of the archives, and takes much longer.
 #
 # The script needs etcd, and the protocol buffer compiler for etcd's client. If one is missing, the
 # script installs Debian's package (etcd-server, protobuf-compiler) without starting the etcd
@@ -29,10 +30,15 @@ if [ ${#missing[@]} -gt 0 ]; then
 fi
 
 target=${CARGO_TARGET_DIR:-target}
-[ -n "${SHARDLAB:-}" ] || cargo build --profile dist --features net --package shardlab-cli --bin shardlab
-cargo build --release --locked --manifest-path scripts/etcd/Cargo.toml --target-dir "$target/compare"
+profile=${PROFILE:-release}
+built=$target/compare/${profile/#dev/debug}
+# One build for both programs, which share most of their libraries. It has its own directory, so that
+# it does not replace a `shardlab` with the simulator.
+packages=(--package shardlab-compare --features etcd)
+[ -n "${SHARDLAB:-}" ] || packages+=(--package shardlab-cli --features "net,zoo")
+cargo build --locked --profile "$profile" --target-dir "$target/compare" --no-default-features "${packages[@]}"
 mkdir -p "$target/compare-data"
 status=0
-"$target/compare/release/shardlab-compare" --shardlab "${SHARDLAB:-$target/dist/shardlab}" --dir "$target/compare-data" "$@" || status=$?
+"$built/shardlab-compare" --shardlab "${SHARDLAB:-$built/shardlab}" --dir "$target/compare-data" "$@" || status=$?
 rm -rf "$target/compare-data"
 exit $status

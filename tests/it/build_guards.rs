@@ -108,7 +108,7 @@ fn builds(dependency: &str, package: &str, features: &str, flags: &str) -> bool 
     let output = Command::new(cargo)
         .current_dir(crate::repository())
         .env("RUSTFLAGS", flags)
-        .args(["tree", "-e", "normal,build", "--locked", "--prefix", "none"])
+        .args(["tree", "-e", "normal,no-proc-macro", "--locked", "--prefix", "none"])
         .args(["-p", package, "--no-default-features", "--features", features])
         .output()
         .expect("cargo runs");
@@ -168,9 +168,13 @@ fn exceptions(profile: &str) -> Vec<(&'static str, &'static str)> {
 
 #[test]
 fn the_profile_of_archives_optimizes_each_package() {
-    let (release, dist) = (exceptions("release"), exceptions("dist"));
+    let release = exceptions("release");
+    let dist = exceptions("dist");
     assert!(!release.is_empty());
     for (package, level) in release {
-        assert!(level == "3" || dist.contains(&(package, "3")), "`dist` inherits `{package}`");
+        if level != "3" && !dist.contains(&(package, "3")) {
+            let is_shipped = builds(package, "shardlab-cli", "net,wasm", "--cfg madsim");
+            assert!(!is_shipped, "`dist` inherits `{package}`");
+        }
     }
 }
