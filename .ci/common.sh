@@ -11,11 +11,21 @@ export MALLOC_CONF=thp:always,metadata_thp:always
 # cores.
 export RUST_TEST_THREADS=$(($(nproc) * 2))
 tools=$PWD/target/tools
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
 
-# The tests of all packages but the labs.
-workspace_tests() {
-  tests cargo test --release --workspace --exclude shardlab --exclude shardlab-tests \
-    --features net,wasm "$@"
+# The README's test command, for all packages and with real nodes and Go. Cargo compiles a package
+# again for each set of features, so all steps that can use this one build do.
+read -ra cargo_test < <(grep -m 1 '^cargo test' README.md)
+cargo_test+=(--locked --workspace --features "net,wasm")
+shardlab=$(realpath -m "${CARGO_TARGET_DIR:-target}/release/shardlab")
+
+workspace_tests() { tests "${cargo_test[@]}" "$@"; }
+
+# Builds `$shardlab`. With a test among the targets, the features are those of the other tests.
+build_program() {
+  run "${cargo_test[@]}" --no-run --quiet --test net
+  run "$shardlab" --version
 }
 
 # Each of these takes half a minute or more, so they run each night instead of before a merge.
@@ -28,12 +38,11 @@ slow_tests() {
   echo a_page_holds_a_million_events
   echo each_cut_passes_the_earlier_parts_and_fails_its_own_only_as_not_written
   echo a_check_that_a_lock_no_longer_protects_is_found_and_shrunk_to_that_lock
-  # The step `labs` still runs this one, without `net` and `wasm`.
-  echo a_digest_depends_on_the_seed_but_not_on_the_process_the_order_or_a_recording
 }
 
 fail() { echo "error: $*" >&2; exit 1; }
-elapsed() { echo "$((SECONDS / 60)) min $((SECONDS % 60)) s"; }
+minutes() { printf '%d min %02d s' $(($1 / 60)) $(($1 % 60)); }
+elapsed() { minutes "$SECONDS"; }
 heading() { echo; echo "=== $* ($(date +%T), $(elapsed))"; }
 run() { echo "\$ $*"; "$@"; }
 
@@ -55,12 +64,24 @@ require_steps() {
   done
 }
 
+# Runs a command as a step with a name, and records its time for `summary`.
+timed() {
+  local name=$1 start=$SECONDS
+  heading "$name"
+  "${@:2}"
+  printf '%-10s %12s\n' "$name" "$(minutes $((SECONDS - start)))" | tee -a "$work/times"
+}
+
 steps() {
   local name
-  for name in "$@"; do
-    heading "$name"
-    "step_$name"
-  done
+  for name in "$@"; do timed "$name" "step_$name"; done
+}
+
+summary() {
+  heading "the time of each step"
+  cat "$work/times"
+  echo
+  echo "everything passed in $(elapsed)"
 }
 
 from_debian() { apt-get update && apt-get install -y --no-install-recommends "$@"; }
@@ -79,17 +100,20 @@ from_conda() {
 
 # Installs what the tests need, on Debian 12 as root. Debian lacks some of it, or has old versions.
 install_tools() {
-  local tool command packages
-  heading tools
+  local tool words missing=()
   # The allocator is written in C. Tests use the other tools.
   for tool in "cc gcc libc6-dev" "curl curl" "git git" "jq jq" "promtool prometheus" \
     "chromedriver chromium-driver" "redis-server redis-server" "memcached memcached" \
     "memccapable libmemcached-tools" "strace strace" "shellcheck shellcheck" \
     "systemd-analyze systemd" "ip iproute2" "python3 python3"; do
-    read -r command packages <<< "$tool"
-    # shellcheck disable=SC2086
-    command -v "$command" > /dev/null || from_debian $packages
+    read -ra words <<< "$tool"
+    command -v "${words[0]}" > /dev/null || missing+=("${words[@]:1}")
   done
+  /usr/bin/python3 -c 'import pymemcache, redis' 2> /dev/null || missing+=(python3-{pymemcache,redis})
+  python3 -c 'import ensurepip' 2> /dev/null || missing+=(python3-venv)
+  [ -d /usr/share/gocode/src/github.com/hashicorp/raft ] || missing+=(golang-github-hashicorp-raft-dev)
+  [ -d /usr/share/gocode/src/go.etcd.io/etcd ] || missing+=(golang-etcd-server-dev)
+  [ ${#missing[@]} -eq 0 ] || from_debian "${missing[@]}"
   if ! command -v cargo > /dev/null; then
     curl --proto '=https' --tlsv1.2 -sSf https://sh.rustup.rs | sh -s -- -y --profile minimal
     # shellcheck disable=SC1091
@@ -97,12 +121,8 @@ install_tools() {
   fi
   cargo clippy --version > /dev/null 2>&1 || run rustup component add clippy rustfmt
   run cargo --version
-  /usr/bin/python3 -c 'import pymemcache, redis' 2> /dev/null || from_debian python3-{pymemcache,redis}
-  [ -d /usr/share/gocode/src/github.com/hashicorp/raft ] ||
-    from_debian golang-github-hashicorp-raft-dev
-  [ -d /usr/share/gocode/src/go.etcd.io/etcd ] || from_debian golang-etcd-server-dev
 
-  # The kept plans of Go programs are for this version of Go.
+  # The saved plans of Go programs are for this version of Go.
   from_conda go go-nocgo=1.26.3
   PATH=$tools/go/bin:$PATH
   # All builds and lints share one compiled standard library for each platform.
@@ -114,7 +134,6 @@ install_tools() {
   PATH=$PATH:$tools/others/bin
 
   if [ ! -x "$tools/python/bin/mypy" ]; then
-    python3 -c 'import ensurepip' 2> /dev/null || from_debian python3-venv
     run python3 -m venv "$tools/python"
     run "$tools/python/bin/pip" install --quiet ruff mypy
   fi

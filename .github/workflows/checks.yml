@@ -28,7 +28,8 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [files, labs, workspace, lints, api]
+        # The steps of one job share a build.
+        step: [files, build tests campaigns book, lints api]
     steps:
       - uses: actions/checkout@v5
         with:

@@ -13,7 +13,17 @@ env:
   RUSTUP_TOOLCHAIN: 1.95.0
 
 jobs:
+  list:
+    runs-on: ubuntu-24.04
+    outputs:
+      steps: ${{ steps.list.outputs.steps }}
+    steps:
+      - uses: actions/checkout@v5
+      - id: list
+        run: echo "steps=$(.ci/nightly --list | jq -cRn '[inputs]')" >> "$GITHUB_OUTPUT"
+
   step:
+    needs: list
     name: ${{ matrix.step }}
     runs-on: ubuntu-24.04
     timeout-minutes: 180
@@ -24,7 +34,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [slow, oldest, targets, upgrades, archive, install, adapters, etcd, soak]
+        step: ${{ fromJSON(needs.list.outputs.steps) }}
     steps:
       - uses: actions/checkout@v5
         with:

@@ -6,7 +6,7 @@
 
 use crate::sandbox::{Sandbox, wait_until};
 use crate::torture::links::Links;
-use crate::torture::tests::{IN_OWN_NETWORK, random_seed, read_variable, run_in_own_network};
+use crate::torture::tests::{IN_OWN_NETWORK, read_variable, run_in_own_network, torture_seed};
 use bytes::Bytes;
 use labrpc::{NodeId, Rng, lock};
 use rustix::process::Signal;
@@ -283,7 +283,7 @@ fn a_ring_keeps_its_promises_under_process_and_network_faults() {
         let Err(reason) = run_in_own_network(NAME) else { return };
         skip(&format!("cuts need network namespaces, so nodes are suspended instead: {reason}"));
     }
-    let seed = read_variable("SHARDLAB_TORTURE_SEED").unwrap_or_else(random_seed);
+    let seed = torture_seed();
     let bug = read_variable::<String>("SHARDLAB_TORTURE_BUG");
     let bug = bug.map(|name| serde_json::from_value(name.into()).expect("the ring has this bug"));
     let rounds = read_variable("SHARDLAB_TORTURE_ROUNDS").unwrap_or(1);

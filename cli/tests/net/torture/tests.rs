@@ -22,10 +22,12 @@ pub fn read_variable<T: std::str::FromStr>(name: &str) -> Option<T> {
     Some(value.parse().ok().unwrap_or_else(|| panic!("the value `{value}` of {name} is invalid")))
 }
 
-pub fn random_seed() -> u64 {
-    let now =
-        SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).expect("the clock is past 1970");
-    now.as_nanos() as u64 % 1_000_000
+/// The seed in `SHARDLAB_TORTURE_SEED`, or else a new one.
+pub fn torture_seed() -> u64 {
+    read_variable("SHARDLAB_TORTURE_SEED").unwrap_or_else(|| {
+        let now = SystemTime::UNIX_EPOCH.elapsed().expect("the clock is past 1970");
+        now.as_nanos() as u64 % 1_000_000
+    })
 }
 
 /// Runs a test with the parameters from environment variables, and asserts that there is no
@@ -36,7 +38,7 @@ fn run_from_environment(links: bool, on_disk: bool) {
         mounted.inspect_err(|why| skip(&format!("the full disk needs a loop mount: {why}"))).ok()
     });
     let torture = Torture {
-        seed: read_variable("SHARDLAB_TORTURE_SEED").unwrap_or_else(random_seed),
+        seed: torture_seed(),
         length: ROUND * read_variable("SHARDLAB_TORTURE_ROUNDS").unwrap_or(1),
         bug: read_variable("SHARDLAB_TORTURE_BUG"),
         links,
@@ -96,7 +98,8 @@ fn lost_writes_of_a_planted_bug_are_detected() {
     for attempt in 0..3 {
         let sandbox = Sandbox::exclusive(&format!("torture-bug-{attempt}"));
         let bug = Some("serve-before-data".into());
-        let (seed, length) = (random_seed(), Duration::from_secs(5));
+        let seed = torture_seed().wrapping_add(attempt);
+        let length = Duration::from_secs(5);
         let torture = Torture { seed, length, bug, links: false, on_disk: false, small_disk: None };
         let (_evidence, mut errors) = run(&sandbox, &torture);
         // For the linearizability checker, a lost key with a time to live has merely expired.

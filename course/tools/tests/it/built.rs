@@ -13,7 +13,7 @@ pub static KIT: LazyLock<Kit> =
 pub fn this_build() -> String {
     let profile = if cfg!(debug_assertions) { "test" } else { "release" };
     let packages = match (cfg!(feature = "net"), cfg!(feature = "wasm")) {
-        (true, true) => "--workspace --exclude shardlab-tests --features net,wasm",
+        (true, true) => "--workspace --features net,wasm",
         (true, false) => "--workspace --features net",
         (false, _) => "-p course",
     };
