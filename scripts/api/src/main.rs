@@ -7,12 +7,14 @@
 
 mod facts;
 mod paths;
+mod records;
 mod rustdoc;
 
 use facts::Facts;
 use paths::Paths;
+use records::Release;
 use rustdoc::Workspace;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::ExitCode;
 use std::{env, fs};
 
@@ -21,10 +23,8 @@ type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 const USAGE: &str = "usage: cargo api check | update | record SOURCE_DIR FILE
   check   Compare the workspace in this directory with each tests/compat/RELEASE/api.txt
   update  Do the same, and rewrite tests/compat/unreleased-api.txt
-  record  Write the API of the release in SOURCE_DIR to FILE";
-const RELEASES: &str = "tests/compat";
+  record  Write to FILE how the API in SOURCE_DIR differs from that of the latest release";
 const UNRELEASED: &str = "tests/compat/unreleased-api.txt";
-const RECORD_HEADER: &str = "# The Rust API of this release. `cargo api record` has written it.\n";
 const UNRELEASED_HEADER: &str = "\
 # What the next release adds to the Rust API, and then promises to keep.
 # `cargo api update` writes this file, so that each addition shows in a review.
@@ -46,20 +46,33 @@ fn main() -> ExitCode {
 }
 
 fn record(source: &Path, file: &Path) -> Result<()> {
+    let previous = records::releases()?.pop().map(|it| it.facts).unwrap_or_default();
     let workspace = Workspace::document(source)?;
-    let facts = facts::list(&workspace, &Paths::of(&workspace), &Facts::new()).promised;
-    write(file, &text(RECORD_HEADER, &facts))
+    // Items keep their recorded names, so moving a type does not change each line that uses it.
+    let mut facts = facts::list(&workspace, &Paths::of(&workspace), &previous).promised;
+    // `check` finds such a name by its `use` line, which is missing if the name is now hidden.
+    let aliases = facts.iter().filter_map(|fact| fact.strip_prefix("use ")?.split_once(" = "));
+    let names = Vec::from_iter(aliases.map(|(_, name)| format!("use {name}")));
+    facts.extend(names);
+    write(file, &records::difference(&previous, &facts))
 }
 
 /// Returns each broken promise, and each addition that breaks a rule.
 fn check(updates: bool) -> Result<Vec<String>> {
-    let (releases, workspace) = (releases()?, Workspace::document(".".as_ref())?);
-    let (paths, mut problems, mut added) = (Paths::of(&workspace), Vec::new(), Facts::new());
-    for (release, recorded) in &releases {
+    let releases = records::releases()?;
+    if releases.is_empty() {
+        return Err("no release in tests/compat has a file `api.txt`".into());
+    }
+    let workspace = Workspace::document(".".as_ref())?;
+    let paths = Paths::of(&workspace);
+    let mut problems = Vec::new();
+    let mut added = Facts::new();
+    for Release { name: release, facts: recorded } in &releases {
         let current = facts::list(&workspace, &paths, recorded);
         let broken = facts::broken(recorded, &current);
         let unknown = recorded.iter().filter(|fact| current.cannot_check(fact)).count();
-        let (all, lost) = (recorded.len(), broken.len());
+        let all = recorded.len();
+        let lost = broken.len();
         userio::outln!(
             "{release}: {all} facts, {lost} broken, {unknown} not checked (auto traits of hidden types)"
         );
@@ -76,25 +89,6 @@ fn check(updates: bool) -> Result<Vec<String>> {
         problems.push(format!("`{UNRELEASED}` is outdated: run `cargo api update`, and review it"));
     }
     Ok(problems)
-}
-
-/// The recorded releases. The API only grows, so the order of their sizes puts the latest last.
-fn releases() -> Result<Vec<(String, Facts)>> {
-    let entries = fs::read_dir(RELEASES).map_err(|why| format!("cannot read {RELEASES}: {why}"))?;
-    let mut releases = Vec::new();
-    for entry in entries.collect::<std::io::Result<Vec<_>>>()? {
-        let file: PathBuf = entry.path().join("api.txt");
-        if file.exists() {
-            let text = fs::read_to_string(file)?;
-            let facts = text.lines().filter(|line| !line.starts_with("# ")).map(String::from);
-            releases.push((entry.file_name().display().to_string(), Facts::from_iter(facts)));
-        }
-    }
-    releases.sort_by_key(|(_, facts)| facts.len());
-    if releases.is_empty() {
-        return Err(format!("no release in {RELEASES} has a file `api.txt`").into());
-    }
-    Ok(releases)
 }
 
 fn text(header: &str, facts: &Facts) -> String {

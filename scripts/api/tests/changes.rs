@@ -1,6 +1,7 @@
 //! Plants changes in a small workspace, and checks which of them the program refuses.
 
 use std::fs;
+use std::path::PathBuf;
 use std::process::Command;
 use tempfile::TempDir;
 
@@ -30,7 +31,7 @@ struct Released(TempDir);
 impl Released {
     fn new() -> Released {
         let released = Released(tempfile::tempdir().unwrap());
-        for dir in ["base/src", "facade/src", "tests/compat/first"] {
+        for dir in ["base/src", "facade/src", "tests/compat"] {
             fs::create_dir_all(released.0.path().join(dir)).unwrap();
         }
         released.write(&[]);
@@ -42,8 +43,27 @@ impl Released {
                 .unwrap()
                 .success()
         );
-        assert_eq!(released.run("record . tests/compat/first/api.txt"), (0, String::new()));
+        fs::write(released.compat("releases.txt"), "").unwrap();
+        released.record("first");
         released
+    }
+
+    fn compat(&self, file: &str) -> PathBuf {
+        self.0.path().join("tests/compat").join(file)
+    }
+
+    /// Records the sources as the next release, and returns the lines of its file.
+    fn record(&self, name: &str) -> Vec<String> {
+        fs::create_dir(self.compat(name)).unwrap();
+        assert_eq!(self.run(&format!("record . tests/compat/{name}/api.txt")), (0, String::new()));
+        let list = self.compat("releases.txt");
+        fs::write(&list, fs::read_to_string(&list).unwrap() + name + " 0.1.0\n").unwrap();
+        self.facts(&format!("{name}/api.txt"))
+    }
+
+    fn facts(&self, file: &str) -> Vec<String> {
+        let text = fs::read_to_string(self.compat(file)).unwrap();
+        text.lines().filter(|line| !line.starts_with("# ")).map(String::from).collect()
     }
 
     /// Writes the sources, with these replacements.
@@ -138,4 +158,55 @@ fn an_addition_must_be_listed() {
     assert!(
         listed.unwrap().ends_with("review.\npub fn base::added(&base::Run)\nuse base::added\n")
     );
+}
+
+#[test]
+fn a_release_stores_only_its_difference_and_promises_its_whole_api() {
+    let released = Released::new();
+    released.write(&[
+        ("pub enum", "pub fn added() {} pub enum"),
+        ("fn boot(&self) -> Plan;", "fn boot(&self) -> Plan { loop {} }"),
+    ]);
+    let difference = ["- requires base::System::boot", "pub fn base::added()", "use base::added"];
+    assert_eq!(released.record("second"), difference);
+    assert_eq!(released.record("equal"), [""; 0]);
+    assert_eq!(released.run("update"), (0, String::new()));
+    assert_eq!(released.facts("unreleased-api.txt"), [""; 0]);
+
+    released.write(&[("seed: u64", "seed: u32")]);
+    let errors = released.run("check").1;
+    for (problem, expected) in [
+        ("`pub base::Plan::seed: u64`", &["first", "second", "equal"][..]),
+        ("`use base::added`", &["second", "equal"]),
+        ("`base::System::boot` has no default", &["second", "equal"]),
+    ] {
+        let lines = errors.lines().filter(|line| line.contains(problem));
+        let broken = Vec::from_iter(lines.filter_map(|line| line.split(' ').nth(3)));
+        assert_eq!(broken, expected, "{errors}");
+    }
+}
+
+#[test]
+fn a_renamed_type_adds_one_line_to_a_release() {
+    let released = Released::new();
+    let alias = "pub use place::Spec; #[doc(hidden)] pub use Spec as Plan;";
+    released.write(&[("struct Plan", "struct Spec"), ("pub use place::Plan;", alias)]);
+    assert_eq!(released.record("second"), ["use base::Spec = base::Plan"]);
+    assert_eq!(released.run("update"), (0, String::new()));
+}
+
+#[test]
+fn a_wrong_list_of_releases_is_refused() {
+    let released = Released::new();
+    released.write(&[("pub fn open", "#[doc(hidden)] pub fn open")]);
+    released.record("second");
+    for (list, expected) in [
+        ("first", "`second` is missing"),
+        ("second\nfirst", "does not fit the previous release"),
+        ("first\nsecond\nthird", "cannot read tests/compat/third/api.txt"),
+    ] {
+        fs::write(released.compat("releases.txt"), list).unwrap();
+        let (code, errors) = released.run("check");
+        assert!(code == 2 && errors.contains(expected), "{list}: {errors}");
+    }
 }
