@@ -17,7 +17,7 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/compat")
 }
 
-/// The file or directory with this name, of each release that has one.
+/// The file or directory with this name, of each release that added or changed it.
 pub fn of_releases(name: &str) -> Vec<PathBuf> {
     let paths = fs::read_dir(root()).unwrap().map(|release| release.unwrap().path().join(name));
     let found = Vec::from_iter(paths.filter(|path| path.exists()));
