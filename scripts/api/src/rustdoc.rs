@@ -16,8 +16,9 @@ const PRIVATE: [&str; 4] = ["scripts", "tests", "testkit", "xtask"];
 /// to the variable, so Cargo would build the dependencies again.
 const RUSTDOC: &str = "#!/bin/sh\nRUSTC_BOOTSTRAP=1 exec rustdoc \"$@\"\n";
 const FLAGS: &str = "--cfg madsim -Z unstable-options --output-format json --document-hidden-items --cap-lints allow";
-/// With the examples, the dependencies have the same features as for the lints, and are reused.
-const DOCUMENT: &str = "doc --quiet --locked --no-deps --workspace --lib --examples";
+const DOCUMENT: &str = "doc --quiet --locked --no-deps --workspace --lib";
+/// With any one example, the dependencies have the same features as for the lints, and are reused.
+const EXAMPLE: &str = "client";
 /// This feature needs other compiler flags. The adapters use what it adds.
 const LEFT_OUT: &str = "sim-library/tokio";
 
@@ -49,6 +50,11 @@ impl Workspace {
             let features = package["features"].as_object().into_iter().flat_map(|it| it.keys());
             let features = features.map(|feature| format!("{name}/{feature}"));
             command.args(features.filter(|it| it != LEFT_OUT).map(|it| format!("--features={it}")));
+            let mut examples =
+                elements(&package["targets"]).filter(|it| it["kind"][0] == "example");
+            if examples.any(|it| it["name"] == EXAMPLE) {
+                command.args(["--example", EXAMPLE]);
+            }
         }
         command.env("RUSTDOC", rustdoc).env("RUSTDOCFLAGS", FLAGS);
         run(command)?;
