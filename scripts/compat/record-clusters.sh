@@ -86,7 +86,7 @@ record_secured() {
   dir=$work/$1
   mkdir "$dir"
   echo 'a secret that is no secret' > "$dir/secret"
-  start cluster up --groups 2 --shards 8 --tls --secret-file "$dir/secret" "${@:2}"
+  start cluster up --groups 2 --shards 8 --secret-file "$dir/secret" "${@:2}"
   write first
   fill
   write second
@@ -99,13 +99,20 @@ record_secured() {
 
 grpc=()
 ! has --grpc cluster up || grpc=(--grpc)
-record_secured memory "${grpc[@]}"
+tls=--tls
+! has --tls-all cluster up || tls=--tls-all
+record_secured memory --tls "${grpc[@]}"
 if has backup cluster; then
   on cluster backup "$out/memory.backup" > /dev/null
 fi
 save
 if has --engine cluster up; then
-  record_secured disk --memory 64MiB
+  record_secured disk --memory 64MiB "$tls"
+  if has '^  recover ' cluster; then
+    # Group 1 loses its majority. Its last server has every write, because g1-1 was already down.
+    on cluster kill g1-2 > /dev/null
+    until_ok on cluster recover "$out/disk.backup"
+  fi
   save
 fi
 
@@ -187,7 +194,7 @@ if has 'store without a leader' ring; then
   ! has '^  backup ' ring || on ring backup "$out/ring.ring-backup" > /dev/null
   save
   if has --engine ring up; then
-    record_ring disk-ring --memory 64MiB --tls
+    record_ring disk-ring --memory 64MiB "$tls"
     save
   fi
 fi
