@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Builds a commit, and lets it write its directory in tests/compat. From then on, the tests require
 # that its files open, that its commands are accepted, and that its programs and its Rust API work.
+# The directory stores only what differs from the earlier releases, so add releases in their order.
 #
 # Usage: scripts/add-release.sh COMMIT
 set -euo pipefail
@@ -27,9 +28,11 @@ git archive "$commit" | tar -x -C "$work/source"
 (cd "$work/source" && cargo build --locked --release --features net,wasm --target-dir "$work/target")
 program=$work/target/release/shardlab
 
+mapfile -t earlier < <(awk '{ print "tests/compat/" $1 }' tests/compat/releases.txt)
 scripts/compat/record-clusters.sh "$program" "$draft/clusters"
-scripts/compat/record-laboratory.sh "$program" "$work/source" "$draft"
-scripts/compat/record-programs.sh "$work/source" "$draft"
+scripts/compat/record-laboratory.sh "$program" "$work/source" "$draft" "${earlier[@]}"
+scripts/compat/record-programs.sh "$work/source" "$draft" "${earlier[@]}"
 CARGO_TARGET_DIR=$work/target cargo api record "$work/source" "$draft/api.txt"
 mv "$draft" "$out"
+echo "${commit:0:8} $("$program" -V | cut -d ' ' -f 2)" >> tests/compat/releases.txt
 echo "wrote $out; continue with docs/internals/releasing.md"

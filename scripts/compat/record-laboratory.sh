@@ -2,9 +2,9 @@
 # Lets the program of a release write the files of the laboratory, for the tests in
 # cli/tests/it/compat*.rs.
 #
-#   scripts/compat/record-laboratory.sh PROGRAM SOURCE_DIR OUT_DIR
+#   scripts/compat/record-laboratory.sh PROGRAM SOURCE_DIR OUT_DIR [EARLIER_DIR...]
 #
-#   PROGRAM     the release's program, built with `--features net`
+#   PROGRAM     the release's program, built with `--features net,wasm`
 #   SOURCE_DIR  the release's source
 #   OUT_DIR     receives these files:
 #
@@ -13,6 +13,8 @@
 #                            and planted bugs
 #   laboratory/examples.tsv  command lines on these files: the exit code, the arguments, and the
 #                            verdict or the totals in the output
+#
+# It leaves out the commands and plans that the record in an EARLIER_DIR already has. Needs Go.
 set -euo pipefail
 export LC_ALL=C COLUMNS=200
 unset CARGO SHARDLAB_DIR SHARDLAB_ENDPOINT SHARDLAB_SECRET
@@ -22,7 +24,7 @@ fail() {
   exit 1
 }
 
-[ $# -eq 3 ] || fail "usage: $0 PROGRAM SOURCE_DIR OUT_DIR"
+[ $# -ge 3 ] || fail "usage: $0 PROGRAM SOURCE_DIR OUT_DIR [EARLIER_DIR...]"
 [ -x "$1" ] || fail "$1 is not a program"
 [ -d "$2/tests/plans" ] || fail "$2 is not the source of a release: it has no tests/plans"
 program=$(realpath "$1")
@@ -40,6 +42,11 @@ stop_cluster() {
 }
 
 trap 'stop_cluster; rm -rf "$work"' EXIT
+touch "$work/earlier-commands"
+for earlier in "${@:4}"; do
+  cat "$earlier/commands.txt" >>"$work/earlier-commands"
+  tar -xzf "$earlier/laboratory/files.tar.gz" -C "$(mktemp -d "$work/earlier.XXXXXX")" plans
+done
 cd "$work"
 mkdir plans histories results events drawn
 
@@ -93,11 +100,12 @@ describe() {
     done
 }
 
-describe >"$out/commands.txt"
+describe >commands
+grep -vxFf earlier-commands commands >"$out/commands.txt" || [ $? -eq 1 ]
 
-# Whether the release has this line in commands.txt.
+# Whether the release has this command, option or value.
 has() {
-  grep -qxF -e "$1" -e "$1=<VALUE>" "$out/commands.txt"
+  grep -qxF -e "$1" -e "$1=<VALUE>" commands
 }
 
 # Prints the option of a command: the first name if the release has it, or else the second.
@@ -150,6 +158,9 @@ wc -c drawn/* | sort -n | awk '$2 != "total" { print $2 }' | while read -r plan;
     cp "$plan" plans/
   fi
 done
+for earlier in earlier.*/plans/*; do
+  ! cmp -s "$earlier" "${earlier#*/}" || rm "${earlier#*/}"
+done
 # The tests compare the content of all plans, but only small plans run fast enough for them.
 for plan in plans/*; do
   [ "$(wc -c <"$plan")" -gt 32000 ] || example replay "$plan"
@@ -189,6 +200,16 @@ attempt run "${bug[@]}" --seeds 2 --max-failures 2 --quiet --json results/with-b
 attempt run kv-answer-that-is-lost --bug no-dedup --seeds 2 --max-failures 2 "$disable" progress \
   --quiet --json results/disabled.json
 attempt hunt raft --seeds 4 --quiet --json results/hunt.json
+if has "run --system"; then
+  # Only a Go program has delays at locks in its plans, and a module in its results.
+  cp -R "$source/examples/go-store" .
+  for seed in $(seq 0 20); do
+    "$program" plan swarm --seed "$seed" --system go-store >plans/go-store.json
+    ! grep -q '"lock_delays"' plans/go-store.json || break
+  done
+  grep -q '"lock_delays"' plans/go-store.json || fail "no plan of go-store has delays at locks"
+  attempt run no-faults --seeds 2 --system go-store --quiet --json results/go-store.json
+fi
 for results in results/*; do
   example report "$results" --marks
 done
