@@ -5,17 +5,22 @@ use crate::commands::unused_path;
 use history::{History, ObjectModel};
 use serde_json::{Value, json};
 use sim::campaign::Merged;
+use sim::internal::RunSpec;
 use sim::plan::{FORMAT, Plan};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The directory of each release.
+/// The directory of each release, oldest first.
 pub fn releases() -> Vec<PathBuf> {
-    let mut releases = entries(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/compat"));
-    releases.retain(|path| path.is_dir());
-    assert!(releases.len() >= 3, "releases are missing: {releases:?}");
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/compat");
+    let list = read(&root.join("releases.txt"));
+    let names = list.lines().filter_map(|line| line.split_whitespace().next());
+    let releases = Vec::from_iter(names.map(|name| root.join(name)));
+    assert!(releases.len() >= 4, "releases are missing: {releases:?}");
+    let unlisted = entries(&root).into_iter().find(|it| it.is_dir() && !releases.contains(it));
+    assert_eq!(unlisted, None, "releases.txt lacks a release");
     releases
 }
 
@@ -95,13 +100,26 @@ pub fn assert_contains(new: &Value, old: &Value, words: &BTreeMap<String, String
 #[test]
 fn plans_keep_their_content() {
     let words = documented_words();
+    let mut keys_of_format_4 = BTreeSet::new();
     for file in files("plans") {
-        let (name, text) = (file.display().to_string(), read(&file));
-        let plan = Plan::from_json(&text).unwrap_or_else(|why| panic!("{name}: {why}"));
-        assert_eq!(plan.format, FORMAT, "{name}");
-        assert_contains(&json!(plan), &serde_json::from_str(&text).unwrap(), &words, &name);
-        assert_eq!(Plan::from_json(&plan.to_json()), Ok(plan), "{name}");
+        let name = file.display().to_string();
+        let text = read(&file);
+        let recorded: Value = serde_json::from_str(&text).unwrap();
+        // A `Plan` cannot hold the keys that format 4 adds.
+        if recorded["format"].as_u64() >= Some(4) {
+            let spec = RunSpec::parse(&text).and_then(|spec| spec.check(&[]).map(|()| spec));
+            let spec = spec.unwrap_or_else(|why| panic!("{name}: {why}"));
+            keys_of_format_4.extend(spec.key_beyond_plan());
+            assert_contains(&json!(spec), &recorded, &words, &name);
+            assert_eq!(RunSpec::parse(&spec.to_json()), Ok(spec), "{name}");
+        } else {
+            let plan = Plan::from_json(&text).unwrap_or_else(|why| panic!("{name}: {why}"));
+            assert_eq!(plan.format, FORMAT, "{name}");
+            assert_contains(&json!(plan), &recorded, &words, &name);
+            assert_eq!(Plan::from_json(&plan.to_json()), Ok(plan), "{name}");
+        }
     }
+    assert_eq!(keys_of_format_4, BTreeSet::from(["lock_delays", "operators"]));
 }
 
 #[test]

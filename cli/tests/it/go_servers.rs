@@ -6,9 +6,13 @@ use std::path::Path;
 const STORE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/go-store");
 
 fn copy_of_store() -> Option<tempfile::TempDir> {
+    copy_of(Path::new(STORE))
+}
+
+fn copy_of(store: &Path) -> Option<tempfile::TempDir> {
     let home =
         (cfg!(feature = "wasm") && testkit::tool::has_go()).then(tempfile::tempdir)?.unwrap();
-    shell(home.path(), &format!("cp -R '{STORE}' 'my store'"), 0);
+    shell(home.path(), &format!("cp -RL '{}' 'my store'", store.display()), 0);
     Some(home)
 }
 
@@ -47,6 +51,17 @@ fn an_engineer_gets_from_an_unchanged_server_to_its_lost_write_and_to_a_pass() {
     lab(home, "replay failures/*/shrunk.json", 0, &[]);
     lab(home, "run --seeds 2 --check-determinism", 0, &["0 of 18 runs failed"]);
     lab(home, "replay swarm --seed 5 --trace=all", 0, &["delayed before a lock"]);
+}
+
+#[test]
+fn the_store_of_each_release_still_runs() {
+    let stores = crate::compat::releases().into_iter().map(|release| release.join("go-store"));
+    let stores = Vec::from_iter(stores.filter(|store| store.exists()));
+    assert!(!stores.is_empty(), "no release has `go-store`");
+    for store in stores {
+        let Some(home) = copy_of(&store) else { return };
+        lab(home.path(), "replay kills", 0, &[]);
+    }
 }
 
 #[test]

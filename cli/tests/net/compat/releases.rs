@@ -8,7 +8,7 @@ use shardlab::shardmaster::shard_of;
 #[test]
 fn each_cluster_serves_its_keys_and_versions_and_continues() {
     let clusters: Vec<_> = Fixture::all(".tar.gz").into_iter().filter(|it| !it.is_ring()).collect();
-    assert!(clusters.len() >= 11, "{clusters:?}");
+    assert!(clusters.len() >= 15, "{clusters:?}");
     for fixture in clusters {
         let mut sandbox = Sandbox::new("compat-cluster");
         fixture.unpack(&sandbox, "data");

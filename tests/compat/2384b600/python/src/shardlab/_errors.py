@@ -1,0 +1,1 @@
+../../../../bc1616d2/python/src/shardlab/_errors.py

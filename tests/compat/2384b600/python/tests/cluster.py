@@ -1,0 +1,1 @@
+../../../bc1616d2/python/tests/cluster.py
