@@ -33,7 +33,9 @@ inputs() {
       sources --features net,wasm
       paths labrpc/tests scripts/xtask tests/{fuzz,scripts,testkit} 'tests/it/*script*' ;;
     targets) paths '*.rs' '*/Cargo.toml' .ci/zig-cc ;;
-    upgrades) sources -p shardlab-cli --no-default-features --features net; paths scripts/compat ;;
+    upgrades)
+      sources -p shardlab-cli --no-default-features --features net
+      paths scripts/compat tests/compat/releases.txt ;;
     archive)
       sources --features net,wasm
       paths course/book deploy scripts/{package,check-install}.sh 'LICENSE-*' ;;

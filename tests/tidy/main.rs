@@ -14,6 +14,7 @@ mod area;
 mod build_once;
 mod layout;
 mod lost_paths;
+mod nightly_steps;
 mod one_protocol;
 mod own_rules;
 mod path;

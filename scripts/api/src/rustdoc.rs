@@ -19,8 +19,9 @@ const FLAGS: &str = "--cfg madsim -Z unstable-options --output-format json --doc
 const DOCUMENT: &str = "doc --quiet --locked --no-deps --workspace --lib";
 /// With any one example, the dependencies have the same features as for the lints, and are reused.
 const EXAMPLE: &str = "client";
-/// This feature needs other compiler flags. The adapters use what it adds.
-const LEFT_OUT: &str = "sim-library/tokio";
+/// The first feature needs other compiler flags, and the adapters use what it adds. The second
+/// belongs to a program, and needs a protobuf compiler.
+const LEFT_OUT: [&str; 2] = ["sim-library/tokio", "shardlab-compare/etcd"];
 
 pub(crate) struct Library {
     pub(crate) package: String,
@@ -49,7 +50,8 @@ impl Workspace {
             let name = package["name"].as_str().unwrap_or_default();
             let features = package["features"].as_object().into_iter().flat_map(|it| it.keys());
             let features = features.map(|feature| format!("{name}/{feature}"));
-            command.args(features.filter(|it| it != LEFT_OUT).map(|it| format!("--features={it}")));
+            let features = features.filter(|it| !LEFT_OUT.contains(&it.as_str()));
+            command.args(features.map(|it| format!("--features={it}")));
             let mut examples =
                 elements(&package["targets"]).filter(|it| it["kind"][0] == "example");
             if examples.any(|it| it["name"] == EXAMPLE) {
