@@ -52,6 +52,7 @@ pub mod metrics;
 pub mod node;
 pub mod processes;
 pub mod ring;
+mod runtime;
 mod stop;
 
 /// What only the packages of this workspace share. It can change in any release.
@@ -69,6 +70,7 @@ pub mod internal {
     pub use crate::ring::old_files::RingDataDir;
     pub use crate::ring::service::ring_exposure;
     pub use crate::ring::settings::enable_https;
+    pub use crate::runtime::block_on;
     pub use kvapi::internal::NO_ROOM;
 }
 

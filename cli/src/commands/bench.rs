@@ -103,7 +103,7 @@ pub fn bench(args: BenchArgs) -> CliResult {
     // itself.
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = runtime.map_err(runtime_error)?;
-    let result = runtime.block_on(run(args));
+    let result = server::internal::block_on(&runtime, run(args));
     // Do not wait for operations in flight.
     runtime.shutdown_background();
     result

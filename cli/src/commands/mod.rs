@@ -204,10 +204,8 @@ fn runtime_error(error: std::io::Error) -> CliError {
 }
 
 fn block_on(command: impl Future<Output = CliResult>) -> CliResult {
-    // One type for all commands, so that the scheduler is compiled once.
-    let command = futures::FutureExt::boxed_local(command);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.map_err(runtime_error)?.block_on(command)
+    server::internal::block_on(&runtime.map_err(runtime_error)?, command)
 }
 
 /// Writes to standard output. A closed pipe is not an error: its reader needs no more output.

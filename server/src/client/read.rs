@@ -3,11 +3,12 @@
 use super::clerks::Purpose;
 use super::{Client, ClientError};
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use kvapi::{KeyInfo, TxnOp, TxnReply};
 use labrpc::Index;
 use shardlab::kvraft::KvAnswer;
 use shardlab::rsm::Consistency;
-use shardlab::shardkv::{GroupQuery, ScanCursor};
+use shardlab::shardkv::{GroupQuery, ScanCursor, Scanned};
 use std::time::Duration;
 
 /// The result of [`Client::read_with`].
@@ -85,10 +86,22 @@ impl Client {
         cursor: &mut ScanCursor,
         limit: u64,
     ) -> Result<(Vec<(Bytes, Bytes)>, bool), ClientError> {
-        let found = self.take_clerk(Purpose::Read).scan_next(cursor, limit).await;
-        match found {
-            Ok(found) => Ok((found.items, found.more)),
-            Err(failure) => Err(self.read_error(failure).await),
-        }
+        let found = self.scan_next_boxed(cursor, limit).await?;
+        Ok((found.items, found.more))
+    }
+
+    #[inline(never)]
+    fn scan_next_boxed<'a>(
+        &'a self,
+        cursor: &'a mut ScanCursor,
+        limit: u64,
+    ) -> BoxFuture<'a, Result<Scanned, ClientError>> {
+        Box::pin(async move {
+            let found = self.take_clerk(Purpose::Read).scan_next(cursor, limit).await;
+            match found {
+                Ok(found) => Ok(found),
+                Err(failure) => Err(self.read_error(failure).await),
+            }
+        })
     }
 }
