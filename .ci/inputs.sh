@@ -28,25 +28,29 @@ inputs() {
     advisories) paths deny.toml ;;
     features) paths '*.rs' '*/Cargo.toml' '*clippy.toml' .ci/clippy tests/fuzz ;;
     readme) sources; paths README.md examples cli/tests/it tests/{it,plans,scripts,testkit} ;;
-    go) sources -p go-labs; paths cli/src/go.rs sim/wasm/tests ;;
+    go) sources -p go-labs; paths cli/{Cargo.toml,src/main.rs,src/go.rs} sim/wasm/tests ;;
     oldest)
-      sources --features net,wasm
+      sources -p shardlab-cli --features net,wasm
       paths labrpc/tests scripts/xtask tests/{fuzz,scripts,testkit} 'tests/it/*script*' ;;
     targets) paths '*.rs' '*/Cargo.toml' .ci/zig-cc ;;
     upgrades)
       sources -p shardlab-cli --no-default-features --features net
       paths scripts/compat tests/compat/releases.txt ;;
     archive)
-      sources --features net,wasm
+      sources -p shardlab-cli --features net,wasm
       paths course/book deploy scripts/{package,check-install}.sh 'LICENSE-*' ;;
-    install) sources --features net; paths course/book docs/how-to/install.md scripts/check-install.sh ;;
-    slurm) sources -p sim -p shardlab; paths cli/src/main.rs scripts/{slurm,stress.sh} ;;
+    install)
+      sources -p shardlab-cli --features net
+      paths course/book docs/how-to/install.md scripts/check-install.sh ;;
+    slurm) sources -p sim -p shardlab; paths cli/{Cargo.toml,src/main.rs} scripts/{slurm,stress.sh} ;;
     adapters)
       (cd adapters && cargo metadata --no-deps --format-version 1) |
         jq -r '.packages[].manifest_path | rtrimstr("/Cargo.toml")'
       sources --manifest-path adapters/Cargo.toml --workspace --edges dev
       paths adapters/{.cargo,Cargo.toml,Cargo.lock,check.sh} ;;
-    etcd) sources -p go-servers; paths adapters/etcd cli/src/system.rs scripts/hunt-library.sh ;;
+    etcd)
+      sources -p go-servers
+      paths adapters/etcd cli/{Cargo.toml,src/main.rs,src/system.rs} scripts/hunt-library.sh ;;
     # `slow` and `soak` run tests of all packages. `.ci/run` has the tests that read the manual.
     *) paths . ':!docs' ':!*.md' ':!.github' ;;
   esac

@@ -1,4 +1,5 @@
 //! Checks that `.ci/nightly --since` selects the steps that a change can affect, and no others.
+//! The test works in a clone, so it sees the scripts of the last commit.
 
 use std::path::Path;
 use std::process::Command;
