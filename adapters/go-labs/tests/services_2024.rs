@@ -1,6 +1,7 @@
 //! The services in `go-2024` pass, and each of their planted mistakes fails.
 
-use crate::fixture;
+mod fixture;
+
 use serde_json::json;
 use sim::scenario::Suite;
 use std::sync::LazyLock;
