@@ -234,6 +234,7 @@ const AREAS: &[Area] = &[
         may_name: &["futures", "server", "tokio"],
         ..AROUND
     },
+    Area { places: &["server/src/runtime.rs"], may_name: &["futures", "tokio"], ..AROUND },
     Area {
         places: &["server/src/"],
         may_name: &["futures", "history", "labgob", "labrpc", "labrpc::net", "server", "shardlab"],

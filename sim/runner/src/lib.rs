@@ -30,7 +30,7 @@ mod run;
 /// For the packages of shardlab. These items may change in any release.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::report::{describe_waivers, history_of, summary_from_json, summary_to_json};
+    pub use crate::report::{describe_waivers, history_of};
     pub use crate::run::{record_here_until, run_chosen_fork_here, run_spec, run_spec_here};
 }
 

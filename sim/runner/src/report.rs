@@ -220,15 +220,3 @@ impl RunSummary {
         serde_path_to_error::deserialize(line).map_err(|error| error.to_string())
     }
 }
-
-/// A summary as JSON. Campaigns convert each run, and their own package is not optimized.
-#[inline(never)]
-pub fn summary_to_json(summary: &RunSummary) -> String {
-    serde_json::to_string(summary).expect("a summary serializes to JSON")
-}
-
-/// The reverse of [`summary_to_json`].
-#[inline(never)]
-pub fn summary_from_json(json: &str) -> Option<RunSummary> {
-    serde_json::from_str(json).ok()
-}

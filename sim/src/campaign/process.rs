@@ -114,7 +114,7 @@ fn read_messages(stdout: ChildStdout, mut on_message: impl FnMut(Option<WorkerMe
         }
         let Some(message) = line.strip_prefix(message_prefix().as_bytes()) else { continue };
         // After a damaged message the parent cannot know what was done.
-        let Some(message) = WorkerMessage::from_line(message) else { break };
+        let Ok(message) = serde_json::from_slice(message) else { break };
         if !on_message(Some(message)) {
             return;
         }

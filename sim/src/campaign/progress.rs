@@ -55,7 +55,6 @@ impl CampaignProgress {
     }
 
     pub fn tick(&mut self, results: &CampaignSummary) {
-        self.bar.set_position(results.runs);
         let due =
             self.last.elapsed() > if self.is_terminal { Duration::from_millis(200) } else { EVERY };
         if !due || self.is_quiet {
@@ -75,6 +74,7 @@ impl CampaignProgress {
         if let Some((run, _)) = self.long_run.as_ref().filter(|it| it.1.elapsed() < NEWS_LAST) {
             let _ = write!(text, "; a run is {run}");
         }
+        self.bar.set_position(results.runs);
         self.bar.set_message(text.clone());
         if !self.is_terminal {
             userio::errln!("{text}");

@@ -5,7 +5,7 @@ use super::merge::Series;
 use super::result_line::{self, LineError};
 use super::{Job, Tested};
 use crate::runner::RunSummary;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::fs::{File, TryLockError};
@@ -136,9 +136,8 @@ impl ResultFile {
         Ok(Some(EarlierRun { summary, divergence, was_set_aside: !counts }))
     }
 
-    /// Writes one line with the keys of these JSON objects, none of which is empty.
-    pub(super) fn write(&mut self, objects: &[String]) -> io::Result<()> {
-        let mut text = result_line::write(objects, &self.tested)?;
+    pub(super) fn write(&mut self, line: &impl Serialize) -> io::Result<()> {
+        let mut text = result_line::write(line, &self.tested)?;
         text.push(b'\n');
         self.file.write_all(&text).map_err(|error| with_path(&self.path, &error))?;
         self.tick()

@@ -3,6 +3,7 @@
 
 use super::tested::Tested;
 use crate::compat::files::results;
+use serde::Serialize;
 use serde_json::{Map, Value};
 
 /// The version of the lines that this program writes. A new coverage mark needs a new version.
@@ -24,14 +25,19 @@ impl From<String> for LineError {
     }
 }
 
-/// A line with the keys of these JSON objects and its version, without a line break.
-pub(super) fn write(objects: &[String], tested: &Tested) -> serde_json::Result<Vec<u8>> {
-    let keys = Vec::from_iter(objects.iter().map(|object| &object[1..object.len() - 1])).join(",");
-    let earlier_keys = results::earlier_keys(&format!("{{{keys}}}").parse()?);
-    let earlier_keys =
-        String::from_iter(earlier_keys.iter().map(|(key, value)| format!(r#","{key}":{value}"#)));
-    let tested = serde_json::to_string(tested)?;
-    Ok(format!(r#"{{{keys}{earlier_keys},"tested":{tested},"format":{FORMAT}}}"#).into_bytes())
+/// A line with its version, without a line break.
+pub(super) fn write(content: &impl Serialize, tested: &Tested) -> serde_json::Result<Vec<u8>> {
+    #[derive(Serialize)]
+    struct Versioned<'a, T> {
+        #[serde(flatten)]
+        content: &'a T,
+        #[serde(flatten)]
+        earlier_keys: Map<String, Value>,
+        tested: &'a Tested,
+        format: u64,
+    }
+    let earlier_keys = results::earlier_keys(&serde_json::to_value(content)?);
+    serde_json::to_vec(&Versioned { content, earlier_keys, tested, format: FORMAT })
 }
 
 /// The format in which a line was written, and its content in today's form.

@@ -11,7 +11,6 @@ use crate::oracle::MARKS;
 use crate::oracle::pairs::{ACTIVITIES, IDLE_RUN, STRIKES, mark_of_pair};
 use crate::runner::RunSummary;
 use serde::Serialize;
-use sim_runner::internal::summary_to_json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::time::{Duration, Instant};
@@ -78,6 +77,15 @@ struct FindingLine<'a> {
     detail: String,
 }
 
+/// The JSON line of a run that ended.
+#[derive(Serialize)]
+struct SummaryLine<'a> {
+    #[serde(flatten)]
+    summary: &'a RunSummary,
+    #[serde(flatten)]
+    aside: Option<&'a SetAside>,
+}
+
 impl CampaignSummary {
     pub(super) fn new(total: u64, json: Option<ResultFile>) -> CampaignSummary {
         CampaignSummary {
@@ -126,10 +134,7 @@ impl CampaignSummary {
         summary: &RunSummary,
         aside: Option<&SetAside>,
     ) -> std::io::Result<()> {
-        let Some(lines) = &mut self.json else { return Ok(()) };
-        let mut objects = vec![summary_to_json(summary)];
-        objects.extend(aside.map(serde_json::to_string).transpose()?);
-        lines.write(&objects)
+        self.json.as_mut().map_or(Ok(()), |lines| lines.write(&SummaryLine { summary, aside }))
     }
 
     /// Counts the run of a finding and writes the finding to the JSON file, unless the summary of
@@ -151,7 +156,7 @@ impl CampaignSummary {
         let line =
             detail.map(|detail| FindingLine { found: found.label().to_lowercase(), job, detail });
         match (&mut self.json, line) {
-            (Some(lines), Some(line)) => lines.write(&[serde_json::to_string(&line)?]),
+            (Some(lines), Some(line)) => lines.write(&line),
             _ => Ok(()),
         }
     }

@@ -11,7 +11,7 @@ use crate::internal::RunSpec;
 use crate::runner::Record;
 use crate::scenario::Suite;
 use serde::{Deserialize, Serialize};
-use sim_runner::internal::{run_spec, summary_from_json, summary_to_json};
+use sim_runner::internal::run_spec;
 use std::io::{BufRead, Write};
 use std::time::Duration;
 use timeline::text::Screen;
@@ -60,31 +60,9 @@ pub(super) enum WorkerMessage {
     /// How far the current run has come, if it takes long.
     Progress(String),
     /// The worker finished the task with this id.
-    #[serde(skip)]
     Finished(u64, Box<crate::runner::RunSummary>),
     /// The current run hung or crashed. The worker ends after this message.
     Stuck { cause: HangCause, limit: Duration, text: String },
-}
-
-impl WorkerMessage {
-    /// The message as one line. A summary has hundreds of numbers, so the runner converts it.
-    fn to_line(&self) -> serde_json::Result<String> {
-        match self {
-            Self::Finished(id, summary) => {
-                Ok(format!("finished {id} {}", summary_to_json(summary)))
-            }
-            other => serde_json::to_string(other),
-        }
-    }
-
-    pub(super) fn from_line(line: &[u8]) -> Option<WorkerMessage> {
-        let line = str::from_utf8(line).ok()?;
-        let Some(finished) = line.strip_prefix("finished ") else {
-            return serde_json::from_str(line).ok();
-        };
-        let (id, summary) = finished.split_once(' ')?;
-        Some(Self::Finished(id.parse().ok()?, Box::new(summary_from_json(summary)?)))
-    }
 }
 
 /// Executes tasks until the parent closes the pipe. Returns false if the prefix is missing, a task
@@ -164,7 +142,7 @@ fn announce(prefix: &str, id: u64) -> std::io::Result<()> {
 /// Sends a message. It begins with a line break, because the code under test may have printed an
 /// incomplete line.
 fn send(prefix: &str, message: &WorkerMessage) -> std::io::Result<()> {
-    let line = format!("\n{prefix}{}\n", message.to_line()?);
+    let line = format!("\n{prefix}{}\n", serde_json::to_string(message)?);
     let mut out = std::io::stdout().lock();
     out.write_all(line.as_bytes())?;
     out.flush()
