@@ -9,7 +9,7 @@ const WITHOUT_CIRCLES: [&str; 3] = ["adapters/", "course/tools/src/", "history/s
 
 /// An import links the two neighbouring modules at which the paths of both files part. In the
 /// packages inside `sim`, a circle counts if a folder is part of it.
-pub fn circles(tree: &[Source]) -> Vec<String> {
+pub(crate) fn circles(tree: &[Source]) -> Vec<String> {
     let is_strict = |source: &Source| WITHOUT_CIRCLES.iter().any(|it| source.path.starts_with(it));
     let is_inner = |source: &&Source| {
         is_strict(source)
