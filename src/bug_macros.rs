@@ -1,10 +1,16 @@
 //! How a lab declares the bugs that can be planted in it.
 //!
-//! A planted bug replaces one expression at the place where people make the mistake: `bug!(self,
-//! Name)` is true if the configuration of `self` plants that bug. A few bugs need two such places.
-//! A bug owns no field, parameter or function, except where a comment says so. So the code without
-//! the bugs reads almost as if there had never been any. `cargo xtask strip-bugs` writes this code
-//! to a directory.
+//! A planted bug is a common mistake that `--bug NAME` switches on, to show that the checks find
+//! it. To read the correct code, skip every `bug!`. The macro has three forms:
+//!
+//! | form | if the bug is planted |
+//! |---|---|
+//! | `bug!(self, Name => return true);` | runs the statement |
+//! | `bug!(self, Name => let index = index.next());` | replaces the correct value of a variable |
+//! | `is_current \|\| bug!(self, Name)` | is true |
+//!
+//! A bug that needs more than one line calls a function in its lab's `bugs` folder.
+//! `cargo xtask strip-bugs` writes a copy of the labs without any of them.
 //!
 //! Without the feature `zoo`, `bug!` is the constant `false` and the compiler removes the branch.
 
@@ -69,10 +75,18 @@ macro_rules! bugs {
             }
         }
 
-        /// True if the configuration of `owner` plants this bug. Without a name: any bug. With a
-        /// path: see [`crate::bugs`].
+        /// Plants a bug if the configuration of `owner` selects it: see [`crate::bug_macros`].
+        /// Without a name, it is true for any bug. For a name with a path, see [`crate::bugs`].
         #[allow(unused_macro_rules, reason = "not every lab needs each form")]
         macro_rules! bug {
+            ($d owner:expr, $d ($d bug:ident)::+ => let $d value:ident = $d wrong:expr) => {
+                let $d value = if bug!($d owner, $d ($d bug)::+) { $d wrong } else { $d value };
+            };
+            ($d owner:expr, $d ($d bug:ident)::+ => $d wrong:expr) => {
+                if bug!($d owner, $d ($d bug)::+) {
+                    $d wrong;
+                }
+            };
             ($d tuning:expr, $d kind:ident :: $d bug:ident) => {
                 $crate::bugs::bug!($d tuning, $d kind :: $d bug)
             };

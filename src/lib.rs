@@ -16,6 +16,18 @@
 //! | [`ring`] | stores keys and values without a leader, and stays available in a partition |
 //! | `suites` | prepares the five labs for the simulator, with their scenarios (feature `sim`) |
 //!
+//! # Where to start reading
+//!
+//! Each lab's `mod.rs` gives a reading order. The files next to it contain what the paper and the
+//! course describe, and its folders contain everything else.
+//!
+//! * For Figure 2 of the Raft paper, open `raft/mod.rs`, which maps each rule to its function.
+//! * For duplicate detection, open `kvraft/mod.rs`, which follows a `Put` and its retry.
+//!
+//! You can skip every `bug!`. It marks a deliberate mistake, which is off unless a test plants it.
+//!
+//! # Example
+//!
 //! In this example, the leader crashes, and the other two servers must elect a new leader:
 //!
 //! ```
@@ -23,7 +35,8 @@
 //! use sim::plan::{Plan, Selector};
 //! use sim::runner::{Record, run_plan};
 //!
-//! let (seed, servers) = (1, 3);
+//! let seed = 1;
+//! let servers = 3;
 //! let mut plan = Plan::new("leader-crash", seed, servers);
 //! plan.agree(Selector::All).crash(Selector::Leader).agree(Selector::Up);
 //! let report = run_plan(&shardlab::suites::raft().system, &plan, Record::Nothing);

@@ -120,8 +120,17 @@ pub(crate) mod syncs;
 pub(crate) mod work;
 
 /// True if the run plants this bug: `bug!(tuning, limits::NAME)`. The macros of the labs accept the
-/// same form.
+/// same names, and [`crate::bug_macros`] explains the forms with `=>`.
+#[allow(unused_macro_rules, reason = "it has the same forms as the macros of the labs")]
 macro_rules! bug {
+    ($tuning:expr, $kind:ident :: $name:ident => let $value:ident = $wrong:expr) => {
+        let $value = if bug!($tuning, $kind::$name) { $wrong } else { $value };
+    };
+    ($tuning:expr, $kind:ident :: $name:ident => $wrong:expr) => {
+        if bug!($tuning, $kind::$name) {
+            $wrong;
+        }
+    };
     ($tuning:expr, $kind:ident :: $name:ident) => {
         cfg!(feature = "zoo") && $tuning.plants($crate::bugs::$kind::$name)
     };

@@ -57,6 +57,10 @@ impl<'ast> Visit<'ast> for Items<'_, '_> {
     }
 
     fn visit_stmt(&mut self, statement: &'ast Stmt) {
+        // A bug with a statement of its own: `bug!(self, Name => return);`.
+        if matches!(statement, Stmt::Macro(it) if it.mac.path.is_ident("bug")) {
+            return self.source.remove(range(statement));
+        }
         // Planting a bug: `config.bug = bug`.
         if let Stmt::Expr(Expr::Assign(assignment), _) = statement
             && let Expr::Field(field) = &*assignment.left

@@ -35,10 +35,15 @@ pub fn labs(root: &Path, out: &Path) -> Result<()> {
     let mut library = "//! The labs without their planted bugs.\n\n".to_string();
     library.extend(LABS.map(|lab| format!("pub mod {lab};\n")));
     // The names of earlier releases are left out, but their formats stay.
-    library += "mod compat { pub mod commands; pub mod incarnation; ";
+    library += "mod compat { pub mod commands; pub mod incarnation; pub mod out_of_space; ";
     library += "pub mod redb_engine; pub mod ring_ids; }\n";
-    let formats =
-        ["compat/commands.rs", "compat/incarnation.rs", "compat/redb_engine", "compat/ring_ids.rs"];
+    let formats = [
+        "compat/commands.rs",
+        "compat/incarnation.rs",
+        "compat/out_of_space.rs",
+        "compat/redb_engine",
+        "compat/ring_ids.rs",
+    ];
     library += "mod procedure;\npub use ring::operations::*;\n";
     for lab in LABS.into_iter().chain(formats).chain(["procedure.rs"]) {
         for file in WalkDir::new(root.join("src").join(lab)) {
@@ -63,6 +68,7 @@ pub fn is_wanted(path: &Path) -> bool {
     let is_in = |folder| path.parent().is_some_and(|dir| dir.ends_with(folder));
     !is_in("bugs")
         && !is_in("lab")
+        && !is_in("tests")
         && !matches!(name, "bugs.rs" | "lab.rs" | "tests.rs")
         && !name.ends_with("_tests.rs")
 }
@@ -70,8 +76,7 @@ pub fn is_wanted(path: &Path) -> bool {
 /// Removes the planted bugs from one file.
 ///
 /// # Errors
-/// If the file does not parse, or if a `bug!` is not a condition. That would break the rule that a
-/// planted bug replaces one expression.
+/// If the file does not parse, or if a `bug!` is neither a statement nor a condition.
 pub fn source(text: &str) -> Result<String> {
     let without_items = items::strip(text)?;
     let folded = fold::strip(&without_items)?;

@@ -30,6 +30,12 @@ fn an_additional_statement_disappears_with_its_comment() {
 }
 
 #[test]
+fn a_bug_with_its_own_statement_disappears() {
+    strips("let x = a();\nbug!(self, A => let x = 0);\nb(x);", "let x = a(); b(x);");
+    strips("a();\nbug!(self.tuning, kind::A => return);\nb();", "a(); b();");
+}
+
+#[test]
 fn a_condition_leaves_the_rest_of_the_condition() {
     strips("if x < y && !bug!(self, A) { a(); }", "if x < y { a(); }");
     strips("let z = x == y || bug!(self, A);", "let z = x == y;");
