@@ -5,5 +5,6 @@
 pub mod api;
 pub(crate) mod commands;
 pub(crate) mod incarnation;
+pub(crate) mod out_of_space;
 pub(crate) mod redb_engine;
 pub(crate) mod ring_ids;

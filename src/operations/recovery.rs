@@ -17,7 +17,7 @@ use crate::engine::{Engine, Label, MemoryEngine};
 use crate::kvraft::{Kv, KvAnswer, KvQuery};
 use crate::raft::{Entry, EntryId, Payload};
 use crate::rsm::download::Download;
-use crate::rsm::{Replica, Request, StateMachine};
+use crate::rsm::{Replica, Request, StateMachine, UnknownOperation};
 use crate::shardkv::machine::ShardKvMachine;
 use crate::shardkv::{self, GroupAnswer, GroupQuery, ShardKv};
 use crate::shardmaster::{GroupId, ShardConfig, ShardId};
@@ -105,11 +105,9 @@ impl ClusterProcedures<'_> {
             {
                 survivor = Some((server.id, server.name.clone(), page.last.index));
                 let state = self.state_at_end_of_log((group, shards), server.id, page).await;
-                keep_newest(
-                    &mut copies,
-                    state.ok_or(SaveError::Unavailable(group))?.machine(),
-                    &missing,
-                );
+                let state = state.ok_or(SaveError::Unavailable(group))?;
+                let replica = state.map_err(|_| SaveError::Unreadable(group))?;
+                keep_newest(&mut copies, replica.machine(), &missing);
             }
             let outage = view.outage().filter(|_| is_lost);
             majorities.extend(outage.map(|outage| LostMajority {
@@ -184,12 +182,13 @@ impl ClusterProcedures<'_> {
 
     /// Applies the whole log of a server to a copy of its snapshot, in memory. The server cannot do
     /// that itself: without a leader, it does not learn which entries are committed.
+    /// Returns `None` if the server does not send its data.
     async fn state_at_end_of_log(
         self,
         (group, shards): (GroupId, u32),
         server: NodeId,
         ends: LogPage,
-    ) -> Option<Replica<ShardKvMachine>> {
+    ) -> Option<Result<Replica<ShardKvMachine>, UnknownOperation>> {
         let settings = self.0.group_settings(group, shards);
         let (mut replica, mut prev) = if ends.snapshot == EntryId::ZERO {
             (Replica::new(Default::default(), settings), EntryId::ZERO)
@@ -206,12 +205,14 @@ impl ClusterProcedures<'_> {
             prev = entries.last()?.id;
             for Entry { id, payload } in entries {
                 if let Payload::Command(command) = payload {
-                    replica.apply(id.index, &command);
+                    if let Err(unknown) = replica.try_apply(id.index, &command) {
+                        return Some(Err(unknown));
+                    }
                     replica.take_events();
                 }
             }
         }
-        Some(replica)
+        Some(Ok(replica))
     }
 
     async fn download(self, server: NodeId, covers: Index) -> Option<(EntryId, Vec<u8>)> {

@@ -3,6 +3,10 @@
 //! Each row describes one bug. See [`crate::bug_macros`] for the rules. The directed scenarios
 //! belong to the suite `kvraft`.
 
+use super::machine::StateMachine;
+use super::replica::Replica;
+use super::sessions::ApplyOutcome;
+use labrpc::Index;
 use crate::bug_macros::bugs;
 use crate::raft::bugs as raft;
 
@@ -484,4 +488,13 @@ impl Bug {
     pub fn of_name(name: &str) -> Option<Bug> {
         Bug::OF_REQUESTS.iter().copied().find(|bug| bug.name() == name)
     }
+}
+
+/// [`Bug::DedupLosesReply`]: answers a retry as an empty state machine would.
+pub(super) fn guess_reply<M: StateMachine>(
+    replica: &Replica<M>,
+    index: Index,
+    command: &M::Command,
+) -> ApplyOutcome<M::Reply> {
+    ApplyOutcome::Executed(index, M::new(replica.settings()).apply(index, command))
 }

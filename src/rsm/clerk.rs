@@ -4,14 +4,15 @@
 //! deadline passes, the clerk reports whether the command *may* have been executed; it never
 //! guesses.
 
-pub(crate) mod lack_of_room;
+pub(crate) mod out_of_space;
 mod large_request;
 
 use super::bugs::{Bug, bug};
 use super::machine::{StateMachine, TooLarge};
-use super::message::{Consistency, Kinds, ReplicaAnswer, Request, Response, decode_response};
+use super::message::{Consistency, Kinds, ReplicaAnswer, Request, Response};
 use super::servers::SharedServers;
 use super::sessions::SessionId;
+use crate::compat::out_of_space::decode_response;
 use crate::pacing::{LARGE_MESSAGE, await_reply};
 use bytes::Bytes;
 use labrpc::{Env, Event, Index, NodeId, Time};
@@ -125,7 +126,7 @@ pub struct ServiceClerk<M: StateMachine> {
     session: Option<SessionId>,
     /// Serial number of the last command.
     seq: u64,
-    /// Until then, the clerk asks for room before it sends data.
+    /// Until then, the clerk asks about free space before it sends data.
     cautious_until: Time,
     machine: PhantomData<fn() -> M>,
 }
@@ -188,9 +189,9 @@ impl<M: StateMachine> ServiceClerk<M> {
         self.seq += 1;
         let request = Request::Operate { session, seq: self.seq, command };
         let mut response = self.request_with_overtime(&request, deadline, deadline).await?;
-        if let Some((cancel, refusal)) = lack_of_room::cancellation::<M>(&request, &response) {
+        if let Some((cancel, refusal)) = out_of_space::cancellation::<M>(&request, &response) {
             let cancelled = Box::pin(self.request(cancel, deadline)).await;
-            response = lack_of_room::outcome::<M>(cancelled.or(Err(Failure::Unknown))?, refusal);
+            response = out_of_space::outcome::<M>(cancelled.or(Err(Failure::Unknown))?, refusal);
         }
         match response {
             Response::Done { index, reply } => Ok((index, reply)),

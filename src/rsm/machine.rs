@@ -193,18 +193,27 @@ pub struct TooLarge {
     pub limit: u64,
 }
 
+/// The two reasons that a [`TooLarge`] can stand for.
+#[derive(Clone, Copy)]
+pub(crate) enum SizeRefusal {
+    OverLimit { size: u64, limit: u64 },
+    OutOfSpace { size: u64 },
+}
+
 impl TooLarge {
-    /// Whether the store lacks room on its disks. The same request can then succeed later.
+    /// Whether the store is out of disk space, in which case the same request can succeed later.
     pub fn is_lack_of_room(&self) -> bool {
-        self.limit == 0
+        matches!(SizeRefusal::from_released(*self), SizeRefusal::OutOfSpace { .. })
     }
 }
 
 impl fmt::Display for TooLarge {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            it if it.is_lack_of_room() => f.write_str(kvapi::internal::NO_ROOM),
-            TooLarge { size, limit } => write!(f, "too large: {size} exceeds the limit of {limit}"),
+        match SizeRefusal::from_released(*self) {
+            SizeRefusal::OutOfSpace { .. } => f.write_str(kvapi::internal::NO_ROOM),
+            SizeRefusal::OverLimit { size, limit } => {
+                write!(f, "too large: {size} exceeds the limit of {limit}")
+            }
         }
     }
 }

@@ -5,7 +5,6 @@ use super::sessions::SessionId;
 use crate::raft::types::SnapshotMeta;
 use bytes::Bytes;
 use labrpc::{Index, Kind, NodeId};
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -16,34 +15,26 @@ pub const EXPORT: Kind = Kind::new("export");
 #[doc(hidden)]
 pub const ROOM: Kind = Kind::new("room");
 
-/// The reply to a command that adds data, if a disk is nearly full. This request has no effect.
-///
-/// [`Response`] cannot grow, and none begins with this byte. So a clerk of an earlier release tries
-/// again until its deadline.
-pub(crate) const NO_ROOM: &[u8] = b"\xffno room";
+/// Everything that a server can reply to a [`Request`]. [`Response`] is released, and cannot grow.
+pub(crate) enum ServerReply<R, A> {
+    Response(Response<R, A>),
+    /// The command would add data, but a disk is nearly full. This request has no effect.
+    OutOfSpace,
+}
 
-/// How much room a server has.
+/// How much free disk space a server has.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct RoomReport {
     /// The cost of the commands that still fit on its own disk.
     pub spare: u64,
-    /// Whether a checkpoint is about to return room.
+    /// Whether a checkpoint is about to free up space.
     pub may_grow: bool,
-    /// Whether it has no room even for the entries of its leader.
+    /// Whether it has no space even for the entries of its leader.
     pub is_exhausted: bool,
     /// As the leader, it refuses a command of a higher cost.
     pub refuses_above: u64,
     /// See [`StateMachine::part_sizes`](super::StateMachine::part_sizes).
     pub part_sizes: Vec<(u32, u64)>,
-}
-
-/// Decodes the reply to a request of this size.
-pub(super) fn decode_response<R: DeserializeOwned, A: DeserializeOwned>(
-    reply: &[u8],
-    size: usize,
-) -> Option<Response<R, A>> {
-    let no_room = Response::TooLarge(TooLarge { size: size as u64, limit: 0 });
-    if reply == NO_ROOM { Some(no_room) } else { labgob::decode(reply).ok() }
 }
 
 /// A client's request.

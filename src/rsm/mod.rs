@@ -50,7 +50,7 @@ pub use machine::{Malformed, StateMachine, TooLarge};
 pub use message::{Consistency, Kinds, ReplicaAnswer, Request, Response, Staleness};
 pub use observation::{Observation, Observer};
 pub use reconciler::Reconciler;
-pub use replica::{LogCommand, Replica};
+pub use replica::{LogCommand, Replica, UnknownOperation};
 pub use server::{Server, ServerConfig, ServerParts};
 pub use servers::SharedServers;
 pub use sessions::{ApplyOutcome, DedupResult, SessionId, Sessions};

@@ -1,6 +1,6 @@
 //! One copy of the replicated state: the state machine and its client sessions, driven by the log.
 
-use super::bugs::bug;
+use super::bugs::{bug, guess_reply};
 use super::config::ServiceConfig;
 use super::digest;
 use super::machine::{Malformed, StateMachine};
@@ -40,6 +40,29 @@ pub enum LogCommand<C> {
     ReadBarrier,
     /// A command that belongs to no session: idempotent, or from the service's reconciler.
     Sessionless(C),
+}
+
+/// A log entry contains an operation that the state machine cannot decode. A replica that skipped
+/// it would diverge from the replicas that know the operation.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("log entry {} contains an operation that this version does not know", index.0)]
+#[non_exhaustive]
+pub struct UnknownOperation {
+    /// The index of the entry.
+    pub index: Index,
+}
+
+/// Whether an entry begins like an operation of a service. Other entries mean nothing to any
+/// version, so all replicas ignore them: the empty ones of Raft itself, and the filler that a plan
+/// proposes directly to Raft, which begins with a small number in eight bytes.
+fn is_operation(entry: &[u8]) -> bool {
+    match labgob::decode_prefix::<LogCommand<()>>(entry) {
+        Ok(LogCommand::Operate { seq, .. }) => seq > 0,
+        Ok(LogCommand::Sessionless(())) => {
+            !entry.starts_with(&u64::from(SESSIONLESS).to_le_bytes())
+        }
+        _ => false,
+    }
 }
 
 /// The replicated state of a service.
@@ -93,10 +116,28 @@ impl<M: StateMachine> Replica<M> {
     }
 
     /// Applies the log entry at `index`. `command` is empty for entries that Raft created.
+    ///
+    /// # Panics
+    /// If the entry contains an unknown operation. [`Replica::try_apply`] returns an error instead.
     pub fn apply(&mut self, index: Index, command: &[u8]) -> ApplyOutcome<M::Reply> {
+        self.try_apply(index, command).unwrap_or_else(|error| panic!("{error}"))
+    }
+
+    /// Like [`Replica::apply`], for a log that a newer version may have written.
+    ///
+    /// # Errors
+    /// [`UnknownOperation`]. The state is unchanged, and the caller must not apply later entries.
+    pub fn try_apply(
+        &mut self,
+        index: Index,
+        command: &[u8],
+    ) -> Result<ApplyOutcome<M::Reply>, UnknownOperation> {
+        let decoded = labgob::decode(command);
+        if decoded.is_err() && is_operation(command) {
+            return Err(UnknownOperation { index });
+        }
         self.applied = index;
-        // All servers ignore an entry that does not decode, so their states stay equal.
-        match labgob::decode(command) {
+        Ok(match decoded {
             Ok(LogCommand::Register { .. }) if M::MANAGES_SESSIONS => ApplyOutcome::Nothing,
             Ok(LogCommand::Register { capacity }) => {
                 ApplyOutcome::Registered(self.sessions.register(index, capacity))
@@ -113,9 +154,11 @@ impl<M: StateMachine> Replica<M> {
                 ApplyOutcome::SessionlessDone(index, self.machine.apply(index, &command))
             }
             Ok(LogCommand::ReadBarrier) | Err(_) => ApplyOutcome::Nothing,
-        }
+        })
     }
 
+    /// Duplicate detection (§8, thesis 6.3): executes a client's command only if its serial number
+    /// is new. A retry gets the reply that the session table has kept from the first execution.
     fn apply_once(
         &mut self,
         index: Index,
@@ -123,21 +166,18 @@ impl<M: StateMachine> Replica<M> {
         seq: u64,
         command: &M::Command,
     ) -> ApplyOutcome<M::Reply> {
-        let result = if bug!(self, DedupOnlyAtSubmit) {
-            DedupResult::Fresh
-        } else {
-            self.sessions.check(index, id, seq)
-        };
+        let result = self.sessions.check(index, id, seq);
+        bug!(self, DedupOnlyAtSubmit => let result = DedupResult::Fresh);
         match result {
             DedupResult::Fresh => {
                 let reply = self.machine.apply(index, command);
                 self.sessions.record(index, id, seq, reply.clone());
                 ApplyOutcome::Executed(index, reply)
             }
-            DedupResult::Duplicate(..) if bug!(self, DedupLosesReply) => {
-                ApplyOutcome::Executed(index, M::new(&self.settings).apply(index, command))
+            DedupResult::Duplicate(at, reply) => {
+                bug!(self, DedupLosesReply => return guess_reply(self, index, command));
+                ApplyOutcome::Executed(at, reply)
             }
-            DedupResult::Duplicate(at, reply) => ApplyOutcome::Executed(at, reply),
             DedupResult::Stale => ApplyOutcome::Stale,
             // A client learns the id of its session only after the registration, so an unregistered
             // id is not valid.
@@ -214,8 +254,8 @@ impl<M: StateMachine> Replica<M> {
     /// Like [`Replica::take_batch`], and encodes the head into this buffer.
     pub(super) fn take_batch_reusing(&mut self, term: Term, buffer: Vec<u8>) -> Arc<Batch> {
         let label = Label { index: self.applied, term, received: None };
-        let dropped =
-            if bug!(self, DroppedTableStays) { Vec::new() } else { self.dropped_tables() };
+        let dropped = self.dropped_tables();
+        bug!(self, DroppedTableStays => let dropped = Vec::new());
         let mut batch = Batch { label, head: Some(self.head(buffer)), dropped, ..Batch::default() };
         self.machine.visit_tables(&mut |table| table.move_changes(&mut batch));
         let batch = Arc::new(batch);

@@ -19,6 +19,7 @@ pub(crate) mod parts;
 mod queues;
 mod reads;
 mod reconciling;
+mod replies;
 
 pub use self::parts::{ServerConfig, ServerParts};
 
@@ -30,12 +31,12 @@ use self::reconciling::{BackgroundCommand, Reconciling};
 use super::bugs::bug;
 use super::config::{Reads, ServiceConfig};
 use super::digest;
-use super::machine::{StateMachine, TooLarge};
+use super::machine::StateMachine;
 use super::message::{ROOM, Request, Response};
 use super::observation::{Observation, Observer};
 use super::pending_replies::{OperationKey, PendingReplies};
 use super::reconciler::Reconciler;
-use super::replica::{LogCommand, Replica};
+use super::replica::{LogCommand, Replica, UnknownOperation};
 use super::sessions::ApplyOutcome;
 use super::storage::Storage;
 use crate::engine::EngineError;
@@ -43,7 +44,7 @@ use crate::raft::{
     self, Delivery, Entry, EntryId, Index, Node, Payload, ProposeError, ReplyFuture, Term,
 };
 use bytes::Bytes;
-use labrpc::{Env, NodeId};
+use labrpc::Env;
 use std::collections::{BTreeMap, VecDeque};
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
@@ -157,6 +158,15 @@ struct Proposal<M: StateMachine> {
     waiter: Waiter<M>,
 }
 
+/// Why a server must stop.
+#[derive(Debug, thiserror::Error)]
+enum StopReason {
+    #[error(transparent)]
+    Engine(#[from] EngineError),
+    #[error("{0}: the server stops; upgrade it to the version of the other servers")]
+    UnknownOperation(#[from] UnknownOperation),
+}
+
 struct Driver<M: StateMachine> {
     env: Env,
     node: Node,
@@ -197,13 +207,15 @@ impl<M: StateMachine> Driver<M> {
     }
 
     async fn run(mut self: Box<Self>) {
-        let error = poll_fn(|context| self.poll(context)).await;
-        self.checkpoints.storage.fail(error);
+        match poll_fn(|context| self.poll(context)).await {
+            StopReason::Engine(error) => self.checkpoints.storage.fail(error),
+            reason => match self.env.halt(&reason.to_string()).await {},
+        }
     }
 
     /// Makes all progress that is possible now. Completes only if the server must stop, with the
     /// reason.
-    fn poll(&mut self, context: &mut Context<'_>) -> Poll<EngineError> {
+    fn poll(&mut self, context: &mut Context<'_>) -> Poll<StopReason> {
         loop {
             let mut progress = self.accept_requests(context);
             progress |= self.poll_proposals(context);
@@ -221,7 +233,7 @@ impl<M: StateMachine> Driver<M> {
             progress |= self.poll_reconciler(context);
             progress |= self.poll_admission(context);
             if let Err(error) = self.replica.view().check() {
-                return Poll::Ready(error);
+                return Poll::Ready(error.into());
             }
             if !progress {
                 if self.next_showing.is_some() {
@@ -388,7 +400,7 @@ impl<M: StateMachine> Driver<M> {
 
     // --- the log
 
-    fn poll_deliveries(&mut self, context: &mut Context<'_>) -> Result<bool, EngineError> {
+    fn poll_deliveries(&mut self, context: &mut Context<'_>) -> Result<bool, StopReason> {
         let (before, mut bytes) = (self.replica.applied(), 0);
         while !self.node.has_no_delivery()
             && self.has_room_for_changes()
@@ -417,13 +429,13 @@ impl<M: StateMachine> Driver<M> {
         Ok(applied != before)
     }
 
-    fn apply(&mut self, Entry { id, payload }: Entry) -> Result<(), EngineError> {
+    fn apply(&mut self, Entry { id, payload }: Entry) -> Result<(), StopReason> {
         let command = match &payload {
             Payload::Command(command) => Some(command),
             Payload::Noop | Payload::Membership(_) => None,
         };
         let read_before = self.replica.row_bytes();
-        let outcome = self.replica.apply(id.index, command.map_or(&[], |command| command));
+        let outcome = self.replica.try_apply(id.index, command.map_or(&[], |command| command))?;
         self.replica.view().check()?;
         self.env.emit_all(&self.replica.take_events());
         self.observe(|replica| Observation::Applied {
@@ -456,138 +468,5 @@ impl<M: StateMachine> Driver<M> {
             request: &command,
             is_query: false,
         });
-    }
-
-    // --- replies
-
-    /// Replies to the waiters of all entries up to `index`, which were applied or are covered by a
-    /// snapshot. The waiter of the entry at `index` gets `outcome`, if `has_term` accepts the term
-    /// of the waiter. The other waiters are abandoned.
-    fn reply_up_to(
-        &mut self,
-        index: Index,
-        has_term: impl Fn(Term) -> bool,
-        outcome: &ApplyOutcome<M::Reply>,
-    ) {
-        while let Some(first) = self.waiters.first_entry().filter(|it| it.key().0 <= index) {
-            let ((at, term), waiter) = first.remove_entry();
-            if at < index || !(has_term(term) || bug!(self, ReplyByIndexOnly)) {
-                self.abandon(waiter);
-                continue;
-            }
-            match waiter {
-                Waiter::Client(key) => self.reply_outcome(key, outcome),
-                Waiter::Readers(readers) => {
-                    self.barrier_in_flight = false;
-                    self.answer_queries(readers);
-                }
-                Waiter::Reconciler(_) => self.reconciling.in_log -= 1,
-                Waiter::Barrier(request) => self.respond(&request, Response::Committed(index)),
-            }
-        }
-    }
-
-    /// Abandons the waiters of earlier terms after a change of leadership. Their entries may still
-    /// be committed, but this server may never learn of it.
-    fn check_leadership(&mut self) {
-        let (term, is_leader) = self.node.state();
-        let leader_term = is_leader.then_some(term);
-        if std::mem::replace(&mut self.leader_term, leader_term) == leader_term
-            || bug!(self, ReplyByIndexOnly)
-        {
-            return;
-        }
-        let (kept, lost): (BTreeMap<_, _>, BTreeMap<_, _>) = std::mem::take(&mut self.waiters)
-            .into_iter()
-            .partition(|((_, term), _)| Some(*term) == leader_term);
-        self.waiters = kept;
-        lost.into_values().for_each(|waiter| self.abandon(waiter));
-    }
-
-    fn leader(&self) -> Option<NodeId> {
-        self.node.view().leader
-    }
-
-    /// Replies to a waiter whose entry may or may not be committed.
-    fn abandon(&mut self, waiter: Waiter<M>) {
-        let leader = self.leader();
-        match waiter {
-            Waiter::Client(key) => self.reply(key, &Response::Unknown(leader)),
-            Waiter::Reconciler(_) => self.reconciling.in_log -= 1,
-            // These have no effect, so the client can safely retry them.
-            Waiter::Readers(_) | Waiter::Barrier(_) => {
-                self.reject(waiter, ProposeError::NotLeader(leader));
-            }
-        }
-    }
-
-    /// Replies to a waiter whose command Raft did not accept.
-    fn reject(&mut self, waiter: Waiter<M>, error: ProposeError) {
-        match waiter {
-            Waiter::Client(key) => self.reply(key, &rejection(error)),
-            Waiter::Barrier(request) => self.respond(&request, rejection(error)),
-            Waiter::Reconciler(command) => self.reject_background(command, error),
-            Waiter::Readers(readers) => {
-                if !bug!(self.env.tuning(), work::LOST_BARRIER_BLOCKS_READS) {
-                    self.barrier_in_flight = false;
-                }
-                self.reject_readers(&readers, error);
-            }
-        }
-    }
-
-    fn response<'a>(
-        &self,
-        outcome: &'a ApplyOutcome<M::Reply>,
-    ) -> Response<&'a M::Reply, M::Answer> {
-        match outcome {
-            ApplyOutcome::Registered(session) => Response::Registered(*session),
-            ApplyOutcome::Executed(index, reply)
-            | ApplyOutcome::Repeated(index, reply)
-            | ApplyOutcome::SessionlessDone(index, reply) => {
-                Response::Done { index: *index, reply }
-            }
-            ApplyOutcome::Refused(reply) => Response::RefusedByState(reply),
-            ApplyOutcome::Expired => Response::Expired,
-            ApplyOutcome::Stale => Response::Stale,
-            ApplyOutcome::Nothing => Response::Unknown(self.leader()),
-        }
-    }
-
-    fn reply_outcome(&mut self, key: OperationKey, outcome: &ApplyOutcome<M::Reply>) {
-        let response = self.response(outcome);
-        self.reply(key, &response);
-    }
-
-    /// Sends the response to every request that waits for the operation.
-    fn reply(&mut self, key: OperationKey, response: &Response<&M::Reply, M::Answer>) {
-        self.admission.forget(key);
-        for request in self.pending_replies.take(key) {
-            self.respond(&request, response.clone());
-        }
-    }
-
-    #[track_caller]
-    fn respond(&self, request: &labrpc::Request, response: Response<&M::Reply, M::Answer>) {
-        // After a failed read, the response may be wrong. The server is about to stop.
-        if self.replica.view().check().is_err() {
-            return;
-        }
-        let body = labgob::encode(&response).expect("responses are far below the limit");
-        self.env.reply(request, body);
-    }
-}
-
-/// The response to a request that Raft rejected. The request had no effect.
-fn rejection<R, A>(error: ProposeError) -> Response<R, A> {
-    match error {
-        ProposeError::NotLeader(leader) => Response::NotLeader(leader),
-        ProposeError::TooLarge(size) => {
-            Response::TooLarge(TooLarge { size: size as u64, limit: raft::MAX_COMMAND as u64 })
-        }
-        // `Change` concerns membership changes, which clients of a service do not request.
-        ProposeError::Busy | ProposeError::NoEntryOfTerm | ProposeError::Change(_) => {
-            Response::Busy
-        }
     }
 }

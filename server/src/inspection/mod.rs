@@ -20,7 +20,7 @@ use shardlab::engine::{Checkpoint, Engine, EngineError, Label, MemoryEngine};
 use shardlab::internal::ShardKvMachine;
 use shardlab::raft::{EntryId, Payload, Saved, storage};
 use shardlab::rsm::storage::engine_file;
-use shardlab::rsm::{Replica, ServiceConfig, StateMachine};
+use shardlab::rsm::{Replica, ServiceConfig, StateMachine, UnknownOperation};
 use shardlab::shardkv::{Shard, ShardKv};
 use shardlab::shardmaster::{MasterQuery, MasterSettings, ShardId, ShardMaster};
 use std::collections::BTreeMap;
@@ -244,7 +244,7 @@ impl Inspection {
         if let Some((saved, (file, checkpoint))) = start {
             let until = until_index(checkpoint.label.index, saved, until)?;
             let found = service_state(&node, &checkpoint, saved, until, with_keys);
-            state = found.map_err(|error| report(engine::problem(&file, &error))).ok();
+            state = found.map_err(|error| report(error.problem(&file))).ok();
             verified = state.is_some().then_some(file);
         }
         contents.list_engines(&mut files, verified);
@@ -302,6 +302,29 @@ fn checkpoint(
     Ok((name, checkpoint))
 }
 
+/// Why the log cannot be applied to a checkpoint.
+#[derive(Debug, thiserror::Error)]
+enum ReplayError {
+    #[error(transparent)]
+    Engine(#[from] EngineError),
+    #[error("{0}: inspect it with the version that the node runs")]
+    UnknownOperation(#[from] UnknownOperation),
+}
+
+impl ReplayError {
+    fn problem(&self, checkpoint_file: &str) -> DiskProblem {
+        match self {
+            ReplayError::Engine(error) => engine::problem(checkpoint_file, error),
+            ReplayError::UnknownOperation(_) => DiskProblem {
+                file: "log".into(),
+                offset: None,
+                message: self.to_string(),
+                is_repairable: false,
+            },
+        }
+    }
+}
+
 /// The state of the node's service after the entry `until`.
 fn service_state(
     node: &NodeIdentity,
@@ -309,7 +332,7 @@ fn service_state(
     saved: &Saved,
     until: Index,
     with_keys: bool,
-) -> Result<InspectedState, EngineError> {
+) -> Result<InspectedState, ReplayError> {
     let (service, mut keys) = match node.role {
         NodeRole::Controller => {
             let settings = MasterSettings { shards: node.shards, ..MasterSettings::default() };
@@ -334,23 +357,23 @@ fn replay<M: StateMachine>(
     checkpoint: &Checkpoint,
     saved: &Saved,
     until: Index,
-) -> Result<Replica<M>, EngineError> {
+) -> Result<Replica<M>, ReplayError> {
     let (config, applied) = (ServiceConfig::default(), checkpoint.label.index);
     let mut replica = match applied {
         Index(0) => Replica::<M>::new(config, settings),
-        _ => Replica::open(config, settings, checkpoint)?,
+        _ => Replica::open(config, settings, checkpoint).map_err(EngineError::from)?,
     };
     let verified = replica.machine().verify_tables();
     // A read that has failed explains the rest.
     checkpoint.view.check()?;
-    verified?;
+    verified.map_err(EngineError::from)?;
     let entries = saved.entries.iter().skip_while(|entry| entry.id.index <= applied);
     for entry in entries.take_while(|entry| entry.id.index <= until) {
         let command: &[u8] = match &entry.payload {
             Payload::Command(command) => command,
             Payload::Noop | Payload::Membership(_) => &[],
         };
-        replica.apply(entry.id.index, command);
+        replica.try_apply(entry.id.index, command)?;
         // Without an observer, the events would only take memory.
         replica.take_events();
     }

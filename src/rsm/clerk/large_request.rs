@@ -5,9 +5,10 @@
 //! first, the request or its reply is lost. Probes to the other servers find a new leader.
 
 use super::{FinalResponse, ServiceClerk, encoded};
+use crate::compat::out_of_space::decode_response;
 use crate::pacing::{LARGE_MESSAGE, LONGEST_DELAY, await_reply, longest_crossing};
 use crate::rsm::machine::StateMachine;
-use crate::rsm::message::{EXPORT, Request, Response, decode_response};
+use crate::rsm::message::{EXPORT, Request, Response};
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::future::{Either, select};

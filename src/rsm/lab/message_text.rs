@@ -1,5 +1,6 @@
 //! Describes the requests and responses of any service, for recordings.
 
+use crate::rsm::message::ServerReply;
 use crate::rsm::{Request, Response};
 use labrpc::Direction;
 
@@ -13,8 +14,10 @@ pub fn describe(direction: Direction, body: &[u8]) -> Option<String> {
             }
             _ => None,
         },
-        Direction::Reply if body == crate::rsm::message::NO_ROOM => Some("no room".into()),
-        Direction::Reply => response(labgob::decode_prefix(body).ok()?),
+        Direction::Reply => match ServerReply::decode_with(body, labgob::decode_prefix)? {
+            ServerReply::Response(decoded) => response(decoded),
+            ServerReply::OutOfSpace => Some("no room".into()),
+        },
     }
 }
 

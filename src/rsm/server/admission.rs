@@ -7,7 +7,7 @@
 use super::Driver;
 use crate::bugs::bug;
 use crate::rsm::machine::StateMachine;
-use crate::rsm::message::{NO_ROOM, ROOM, Response, RoomReport};
+use crate::rsm::message::{ROOM, Response, RoomReport, ServerReply};
 use crate::rsm::pending_replies::OperationKey;
 use crate::rsm::storage::{Room, cost};
 use futures::future::BoxFuture;
@@ -110,7 +110,7 @@ impl<M: StateMachine> Driver<M> {
         let limits = self.cost_limits(cost);
         if cost > limits.ever || cost > limits.now && self.admission.has_waited_long(self.env.now())
         {
-            self.env.reply(request, NO_ROOM);
+            self.env.reply(request, ServerReply::<(), ()>::OutOfSpace.encode());
         } else if cost > limits.now {
             self.respond(request, Response::Busy);
         } else {

@@ -1,7 +1,8 @@
 //! How a server answers queries: from its state, when Raft has determined the index of the read and
 //! the server has applied it (thesis 6.4), or after a read barrier in the log.
 
-use super::{Driver, Waiter, rejection};
+use super::replies::rejection;
+use super::{Driver, Waiter};
 use crate::raft::{Index, ProposeError, ReplyFuture};
 use crate::rsm::bugs::bug;
 use crate::rsm::config::Reads;

@@ -93,6 +93,32 @@ fn a_server_takes_a_snapshot_only_when_the_log_exceeds_the_threshold() {
     });
 }
 
+#[test]
+fn a_replica_refuses_an_unknown_operation_and_ignores_other_bytes() {
+    let mut replica = Replica::<Sum<false>>::new(ServiceConfig::default(), ());
+    let of_client = LogCommand::Operate { session: SessionId(1), seq: 1, command: "multiply" };
+    for entry in [of_client, LogCommand::Sessionless("multiply")] {
+        let error = replica.try_apply(Index(1), &labgob::encode(&entry).unwrap()).unwrap_err();
+        assert_eq!(error.index, Index(1));
+        assert_eq!(replica.applied(), Index(0));
+    }
+    for client in 0..10_u64 {
+        let filler = [client.to_le_bytes(), 1_u64.to_le_bytes()].concat();
+        assert_eq!(replica.try_apply(Index(client + 1), &filler), Ok(ApplyOutcome::Nothing));
+    }
+}
+
+#[test]
+fn a_server_stops_at_an_unknown_operation() {
+    simulate(|lab| async move {
+        let server = SumServer::leader(&lab, ServiceConfig::default()).await;
+        let local_read = || server.immediate_response(Request::LocalRead(SumQuery::Total));
+        assert_eq!(local_read().await, read(1, 0));
+        server.depose_with_bytes(labgob::encode(&LogCommand::Sessionless("multiply")).ok()).await;
+        assert_eq!(local_read().await, None);
+    });
+}
+
 // --- sessions
 
 #[test]

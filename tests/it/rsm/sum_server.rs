@@ -171,9 +171,14 @@ impl SumServer {
 
     /// The peer leads term 2. If there is a command, the peer has committed it at index 2.
     pub async fn depose(&self, command: Option<LogCommand<u64>>) {
+        self.depose_with_bytes(command.map(|command| labgob::encode(&command).unwrap())).await;
+    }
+
+    /// Like [`SumServer::depose`], for an entry that the server may be unable to decode.
+    pub async fn depose_with_bytes(&self, command: Option<Vec<u8>>) {
         let entry = command.map(|command| Entry {
             id: EntryId::new(Term(2), Index(2)),
-            payload: Payload::Command(labgob::encode(&command).unwrap().into()),
+            payload: Payload::Command(command.into()),
         });
         let append = AppendEntries {
             term: Term(2),

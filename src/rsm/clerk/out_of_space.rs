@@ -1,13 +1,14 @@
-//! What a clerk does when a leader has no room for a command.
+//! What a clerk does when a leader has no disk space for a command.
 //!
-//! The refusal of one request proves nothing: an earlier try may be in the log, and a late copy may
-//! arrive when there is room again. So the clerk sends a cancellation under the same serial number.
-//! Whichever the log has first is executed, and the reply tells which.
+//! A refusal does not prove that the command has no effect: an earlier try may already be in the
+//! log, and a delayed duplicate may arrive after space has been freed. The clerk therefore sends a
+//! cancellation under the same serial number. Whichever reaches the log first is executed, and the
+//! reply says which one it was.
 //!
-//! A cancellation takes room too. So for a while, the clerk asks before it sends more data.
+//! Cancellations take up space too, so for a while the clerk asks before it sends more data.
 
 use super::{Failure, FinalResponse, ServiceClerk};
-use crate::rsm::machine::{StateMachine, TooLarge};
+use crate::rsm::machine::{SizeRefusal, StateMachine, TooLarge};
 use crate::rsm::message::{ROOM, Request, Response, RoomReport};
 use crate::rsm::storage::cost;
 use bytes::Bytes;
@@ -25,7 +26,7 @@ impl RoomReport {
     }
 }
 
-/// The cancellation of a request, if this response refuses it for lack of room.
+/// The cancellation of a request, if this response refuses it for lack of disk space.
 pub(crate) fn cancellation<M: StateMachine>(
     request: &ServiceRequest<M>,
     response: &FinalResponse<M>,
@@ -69,7 +70,7 @@ impl<M: StateMachine> ServiceClerk<M> {
             && let Some(report) = RoomReport::ask(&self.env, self.presumed_leader(), deadline).await
             && cost(size) > report.refuses_above
         {
-            return Err(TooLarge { size: size as u64, limit: 0 }.into());
+            return Err(SizeRefusal::OutOfSpace { size: size as u64 }.into_released().into());
         }
         self.cautious_until = Time::ZERO;
         Ok(())
