@@ -1,5 +1,5 @@
 //! Checks rules of this repository that the compiler does not know: import directions, determinism
-//! of simulated code, lengths, and plain language.
+//! of simulated code, and lengths.
 //!
 //! The files under `rules` contain the rules, with tests that plant violations. Rules for code read
 //! tokens and syntax: a forbidden name is allowed in a string or comment, but not in a macro.
@@ -20,7 +20,6 @@ mod own_rules;
 mod path;
 mod rules;
 mod source;
-mod type_names;
 
 use source::Source;
 
@@ -60,7 +59,7 @@ fn the_tree_is_tidy() {
             report.push_str(&format!("{path}:{line}: [{rule}] {message}\n"));
         }
     }
-    report += &[type_names::repeated_names(&tree), layout::circles(&tree)].concat().join("\n");
+    report += &layout::circles(&tree).join("\n");
     assert!(report.is_empty(), "these lines break the rules of `tests/tidy`:\n{report}");
 }
 

@@ -34,11 +34,6 @@ impl Source {
         self.path.strip_prefix("tests/compat/").is_some_and(|rest| rest.contains('/'))
     }
 
-    /// Whether the file belongs to a `compat` module, whose names come from earlier releases.
-    pub fn is_compat(&self) -> bool {
-        self.path.contains("src/compat/") || self.path.ends_with("src/compat.rs")
-    }
-
     /// Parses the text if the path ends with `.rs` and the file is neither frozen nor generated.
     ///
     /// # Panics

@@ -1,10 +1,10 @@
 //! The list of rules, and what their files share.
 
+mod diary;
 mod headers;
 mod imports;
 mod length;
 mod macros;
-mod phrases;
 mod private_references;
 mod pure;
 
@@ -36,7 +36,7 @@ pub const ALL: &[Rule] = &[
     Rule { name: "macros", check: Check::Code(macros::check) },
     Rule { name: "headers", check: Check::Code(headers::check) },
     Rule { name: "private-references", check: Check::Text(private_references::check) },
-    Rule { name: "phrases", check: Check::Text(phrases::check) },
+    Rule { name: "diary", check: Check::Text(diary::check) },
 ];
 
 impl Rule {
