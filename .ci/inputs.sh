@@ -38,7 +38,7 @@ inputs() {
       paths scripts/compat tests/compat/releases.txt ;;
     archive)
       sources -p shardlab-cli --features net,wasm
-      paths course/book deploy scripts/{package,check-install}.sh 'LICENSE-*' ;;
+      paths course/book deploy scripts/{package.sh,check-install.sh,manual.py} 'LICENSE-*' ;;
     install)
       sources -p shardlab-cli --features net
       paths course/book docs/how-to/install.md scripts/check-install.sh ;;

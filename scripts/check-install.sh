@@ -150,6 +150,7 @@ check_archive() {
   tar -xzf "$1" --strip-components 1 -C "$prefix"
   for file in man/man1/shardlab.1 bash-completion/completions/shardlab \
     zsh/site-functions/_shardlab fish/vendor_completions.d/shardlab.fish \
+    doc/shardlab/html/{index,generated/command-line}.html \
     doc/shardlab/docs/README.md doc/shardlab/LICENSE{-APACHE,-MIT,S-OF-DEPENDENCIES}; do
     [ -s "$prefix/share/$file" ] || fail "the archive lacks \`share/$file\`"
   done

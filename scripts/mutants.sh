@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Tests the tests: changes the labs in one small place at a time. Writes the changes that no test
-# detects to docs/internals/mutants.md.
+# detects to target/mutants/report.md, and a summary to docs/internals/mutants.md.
 #
 #   scripts/mutants.sh [--new | --update] [--source DIR] [--sample N] [--shard i/n] [--jobs N]
 #

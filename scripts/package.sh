@@ -22,6 +22,10 @@ while [ $# -gt 0 ]; do
   esac
 done
 
+for tool in mdbook python3; do
+  command -v "$tool" > /dev/null || fail "install \`$tool\`, which is needed to build the manual"
+done
+
 stage=$(mktemp -d)
 trap 'rm -rf "$stage"' EXIT
 umask 022
@@ -54,6 +58,7 @@ strip -S "$stage/$name/bin/shardlab"
 "$program" completions fish > "$share/fish/vendor_completions.d/shardlab.fish"
 install -m 644 "$root"/{README.md,CHANGELOG.md,SECURITY.md,LICENSE-APACHE,LICENSE-MIT} "$doc"
 cp -R "$root/docs" "$doc"
+"$root/scripts/manual.py" "$program" "$doc/html" > /dev/null
 lib=$stage/$name/lib
 mkdir -p "$lib"/{systemd/system,sysusers.d}
 install -m 644 "$root"/deploy/*.service "$lib/systemd/system"

@@ -34,6 +34,7 @@ jobs:
           cache: false
       # The checkout belongs to another user than the one in the container.
       - run: git config --global --add safe.directory "*"
+      - run: cargo install --locked mdbook
       - run: scripts/package.sh --out target/archives
       - run: scripts/check-install.sh --quick target/archives/*.tar.gz
       - uses: actions/upload-artifact@v5

@@ -34,15 +34,32 @@ fn the_version_names_the_release_the_commit_and_the_features() {
     }
 }
 
+/// The full name and the help of each command below this one.
+#[cfg(feature = "net")]
+fn subcommands(parent: &str, help: &str) -> Vec<(String, String)> {
+    let mut all = Vec::new();
+    for (word, _) in help.lines().filter_map(|line| line.strip_prefix("  ")?.split_once("  ")) {
+        let is_name = word.starts_with(|first: char| first.is_ascii_lowercase())
+            && word.chars().all(|letter| letter.is_ascii_lowercase() || letter == '-');
+        if is_name && word != "help" {
+            let name = format!("{parent} {word}");
+            let mut program = Command::new(env!("CARGO_BIN_EXE_shardlab"));
+            let output = program.args(name.split(' ').skip(1)).arg("--help").output().unwrap();
+            let help = String::from_utf8(output.stdout).unwrap();
+            all.extend(subcommands(&name, &help));
+            all.push((name, help));
+        }
+    }
+    all
+}
+
 #[cfg(feature = "net")]
 #[test]
-fn the_man_page_has_each_command_and_option_of_the_reference() {
+fn the_man_page_has_each_command_and_option_of_the_help() {
     let page = output_of("man").replace("\\-", "-");
-    let reference = include_str!("../../../docs/reference/command-line.md");
-    let commands = Vec::from_iter(reference.split("# `").skip(2));
+    let commands = subcommands("shardlab", &output_of("--help"));
     assert!(commands.len() > 50);
-    for help in commands {
-        let (name, help) = help.split_once('`').unwrap();
+    for (name, help) in commands {
         let section = page.split(".SS ").find(|it| it.starts_with(&format!("\"{name}\"\n")));
         let section = section.unwrap_or_else(|| panic!("the page lacks `{name}`"));
         let options = help.lines().filter_map(|line| line.strip_prefix("      --"));

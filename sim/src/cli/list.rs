@@ -1,9 +1,10 @@
-//! `list`: lists scenarios, planted bugs, checks, coverage marks and settings.
+//! `list`: lists scenarios, planted bugs, checks, coverage marks, settings and nemeses.
 
 use super::{OK, Usage, show};
 use crate::campaign::format_count;
 use crate::oracle::{MARKS, Needs};
 use crate::plan::SETTINGS;
+use crate::scenario::swarm::nemesis_descriptions;
 use crate::scenario::{Origin, Suite, checks_of};
 use clap::ValueEnum;
 use serde_json::{Value, json};
@@ -31,6 +32,8 @@ enum What {
     Marks,
     /// Settings that a plan can have.
     Settings,
+    /// Nemeses: the fault patterns that swarms draw from.
+    Nemeses,
 }
 
 pub fn list(suites: &[Suite], args: &ListArgs) -> Result<u8, Usage> {
@@ -42,6 +45,11 @@ pub fn list(suites: &[Suite], args: &ListArgs) -> Result<u8, Usage> {
         What::Settings => {
             for (name, (values, about)) in settings(suites) {
                 show(format_args!("{name:<34} {values}: {about}\n"));
+            }
+        }
+        What::Nemeses => {
+            for (name, about) in nemesis_descriptions() {
+                show(format_args!("{name:<34} {about}\n"));
             }
         }
         What::Marks => MARKS.iter().for_each(|mark| show(format_args!("{mark}\n"))),
@@ -76,6 +84,9 @@ fn to_json(suites: &[Suite], what: What) -> Value {
         What::Settings => rows.extend(settings(suites).into_iter().map(
             |(name, (values, about))| json!({ "name": name, "values": values, "about": about }),
         )),
+        What::Nemeses => rows.extend(
+            nemesis_descriptions().map(|(name, about)| json!({ "name": name, "about": about })),
+        ),
         What::Marks => rows.extend(MARKS.iter().map(|mark| json!(mark))),
     }
     Value::Array(rows)

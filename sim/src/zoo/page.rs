@@ -243,12 +243,12 @@ pub fn page(rows: &[Row], limits: &RunLimits, command: &str) -> String {
         "# Planted bugs
 
 A planted bug is a known mistake that you can enable (`--bug NAME`), to measure what the checks
-detect. Most bugs replace one expression, at the place where people make the mistake. Without the
+detect. Each bug sits next to the correct code, where people make that mistake. Without the
 feature `zoo`, the program contains no planted bugs. `cargo xtask strip-bugs --out DIR` copies the
 source code to `DIR` and removes the bugs from the copy.
 
 `{command}` generates this page.
-It measures {count} bugs. The solution of the course has [its own](course-bugs.md).
+It measures {count} bugs.
 
 Each bug has two measurements:
 
@@ -286,7 +286,7 @@ because it has enough detections, its last run is always a detection. Such a mea
 overestimates the rate.
 
 The *distance* says how close `explain` comes to the bug. It is the number of causal steps between
-the first event that the bug changes and the [point of no return](../explanation/forks.md). It is
+the first event that the bug changes and the point of no return. It is
 measured in the targeted scenario of the bug, with seed 0 and 1,000 forks.
 {tables}
 ## The bugs

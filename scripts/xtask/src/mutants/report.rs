@@ -18,8 +18,15 @@ pub fn write(root: &Path) -> Result<()> {
     let proofs: Proofs = toml::from_str(&strip::read(&root.join("docs/internals/mutants.toml"))?)
         .map_err(|why| format!("docs/internals/mutants.toml: {why}"))?;
     let page = page(&build, &results(&directory, &build), &proofs)?;
-    userio::outln!("{}", page.split("\n## Survivors").next().unwrap_or_default());
-    strip::write(&root.join("docs/internals/mutants.md"), &page)
+    publish(&page, &root.join("docs/internals/mutants.md"), &directory.join("report.md"))
+}
+
+/// Writes the summary at the top of a report to the manual, and the whole report to `full`.
+pub(super) fn publish(report: &str, manual: &Path, full: &Path) -> Result<()> {
+    let summary = report.split("\n## ").next().unwrap_or_default();
+    userio::outln!("{summary}\nThe surviving mutants are listed in {}.", full.display());
+    strip::write(full, report)?;
+    strip::write(manual, summary)
 }
 
 /// # Errors
@@ -30,12 +37,12 @@ pub fn page(build: &Build, results: &BTreeMap<u32, Tested>, proofs: &Proofs) -> 
     let killed = results.values().filter(|tested| tested.kill.is_some());
     let seconds_of_killed: Vec<f64> = killed.map(|tested| tested.cpu_seconds).collect();
     let mut page = format!(
-        "# Mutants\n\n`cargo xtask mutants report` writes this page, and [Test the tests]\
-         (mutation-testing.md) has the method.\nOnly the sources in the table have mutants.\n\
-         The totals do not cover code that is newer than this page.\n\n\
-         {} of {} mutants are tested, in {:.1} hours of \
-         CPU time.\nA kill takes {:.1} seconds on average.\n\
-         Kills that `--update` has kept without repeating them: {}.\n\n\
+        "# Mutants\n\nThis table shows how many small changes to the labs our tests detect. See\n\
+         [Test the tests](mutation-testing.md) for the method. `cargo xtask mutants report` \
+         generates this\npage, which does not cover code that has been added since.\n\n\
+         - Mutants tested: {} of {}, in {:.1} CPU hours.\n\
+         - Average time to kill a mutant: {:.1} seconds.\n\
+         - Kills that `--update` carried over without repeating them: {}.\n\n\
          | source | tested | equivalent | killed by the laboratory | killed in total |\n\
          |---|---|---|---|---|\n",
         results.len(),
@@ -61,13 +68,13 @@ pub fn page(build: &Build, results: &BTreeMap<u32, Tested>, proofs: &Proofs) -> 
         page += &format!("| {name} | {tested} | {equivalent} | {by_laboratory} | {by_all} |\n");
     }
     page += "\n## Survivors\n\n";
-    page += "| file | function and change | why no test can kill it |\n|---|---|---|\n";
+    page += "| file | function and change | why it survives |\n|---|---|---|\n";
     for mutant in &build.mutants {
         if results.get(&mutant.number).is_none_or(|it| it.kill.is_some()) {
             continue;
         }
         let Mutant { file, change, .. } = mutant;
-        let note = if build.reaches(mutant.number) { "" } else { "(no test reaches it)" };
+        let note = if build.reaches(mutant.number) { "(not examined)" } else { "(no test reaches it)" };
         let (change, proof) = (change.replace('|', "\\|"), proof(proofs, mutant).unwrap_or(note));
         page += &format!("| [{file}](../../{file}) | {change} | {proof} |\n");
     }

@@ -2,6 +2,7 @@
 
 use super::notes::{MutantNotes, Survival};
 use super::{CourseMutant, Marks, PartResults, directory};
+use crate::mutants::report::publish;
 use crate::{Result, strip};
 use std::path::Path;
 use walkdir::WalkDir;
@@ -18,15 +19,16 @@ pub fn write(root: &Path) -> Result<()> {
         parts.push(results.map_err(|why| format!("{}: {why}", file.path().display()))?);
     }
     let page = page(&parts, &MutantNotes::load(root)?)?;
-    strip::write(&root.join("docs/internals/course-mutants.md"), &page)
+    let manual = root.join("docs/internals/course-mutants.md");
+    publish(&page, &manual, &directory(root).join("report.md"))
 }
 
 /// # Errors
 /// If a result contradicts a note.
 pub(super) fn page(parts: &[PartResults], notes: &MutantNotes) -> Result<String> {
     let mut page = format!(
-        "# Mutants of the course\n\n`cargo xtask mutants course-report` writes this page.\n\
-         [Test the tests](mutation-testing.md#the-course) has the method and explains the columns.\n\
+        "# Mutants of the course\n\n`cargo xtask mutants course-report` generates this page.\n\
+         See [Test the tests](mutation-testing.md#the-course) for the method and the meaning of each column.\n\
          The kinds and reasons of the survivors are model-labelled.\n\n{HEADER}"
     );
     page.extend(parts.iter().map(|part| row(part, notes)));
