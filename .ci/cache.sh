@@ -1,0 +1,33 @@
+# shellcheck shell=bash
+# Keeps the compiled dependencies between runs on one machine, because CI starts from a new clone.
+# Our own packages are never cached, and Cargo still decides whether a dependency is up to date.
+
+dependency_cache=${XDG_CACHE_HOME:-$HOME/.cache}/shardlab-ci/dependencies.tar
+
+# Only a clone without a build uses the cache, so that it cannot replace newer files.
+restore_dependencies() {
+  if [ -f "$dependency_cache" ] && [ ! -e target/release ] && [ ! -e target/debug ]; then
+    run tar -xf "$dependency_cache"
+  fi
+}
+
+# Prints the files that Cargo has built from registry packages. The name of each contains the same
+# hash as the name of its fingerprint, `PACKAGE-HASH`.
+dependency_files() {
+  local fingerprints
+  awk -F '"' '/^name = / { name = $2 } /^source = "registry/ { print name "-[0-9a-f]{16}" }' \
+    Cargo.lock scripts/api/Cargo.lock > "$work/packages"
+  for fingerprints in {,scripts/api/}target/*/.fingerprint; do
+    [ -d "$fingerprints" ] || continue
+    find "$fingerprints" -maxdepth 1 -printf '%f\n' | grep -xEf "$work/packages" |
+      sed 's/.*-//' > "$work/hashes"
+    find "${fingerprints%/*}"/{.fingerprint,build,deps} -maxdepth 1 | grep -Ff "$work/hashes"
+  done
+}
+
+save_dependencies() {
+  mkdir -p "$(dirname "$dependency_cache")"
+  # Cargo compares modification times, and this format keeps their fractions of a second.
+  dependency_files | tar --format posix -cf "$dependency_cache.$$" -T -
+  mv "$dependency_cache.$$" "$dependency_cache"
+}
