@@ -1,6 +1,6 @@
 //! Finds the function that handles a message, so that a recording can name its file and line.
 
-/// The place of a function in a file of the labs: `handler!("raft/pre_vote.rs", on_pre_vote)`.
+/// The place of a function in a file of the labs: `handler!("raft/election.rs", on_request_vote)`.
 macro_rules! handler {
     ($file:literal, $function:ident) => {
         $crate::handlers::locate(

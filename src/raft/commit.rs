@@ -20,7 +20,8 @@ impl Raft {
         let before = self.volatile.commit_index;
         if index > before && is_current {
             self.commit(index);
-            self.start_waiting_reads();
+            self.start_waiting_reads(); // Extension: reads.
+            // Extension: membership.
             if self.commits_membership(before, index) {
                 self.on_membership_committed();
             }
@@ -29,9 +30,9 @@ impl Raft {
 
     /// The highest index that a majority of the voters stores durably.
     fn stored_by_majority(&self) -> Option<Index> {
-        let (quorum, log) = (self.quorum(), &self.persistent.log);
-        let own =
-            if bug!(self, LeaderCountsUndurableSelf) { log.last().index } else { log.durable() };
+        let quorum = self.quorum();
+        let own = self.persistent.log.durable();
+        bug!(self, LeaderCountsUndurableSelf => let own = self.last_log().index);
         // A leader that removes itself does not count its own copy (thesis 4.2.2).
         let counts_itself =
             quorum.contains(self.config.me) || bug!(self, RemovedLeaderCountsItself);
@@ -41,11 +42,8 @@ impl Raft {
             .iter()
             .filter(|(node, _)| quorum.contains(**node) || bug!(self, LearnersCounted));
         let match_indexes = voters.map(|(_, progress)| progress.match_index);
-        let majority = if bug!(self, CommitQuorumShort) {
-            (quorum.majority() - 1).max(1)
-        } else {
-            quorum.majority()
-        };
+        let majority = quorum.majority();
+        bug!(self, CommitQuorumShort => let majority = (majority - 1).max(1));
         let stored = match_indexes.chain(counts_itself.then_some(own));
         reached_by(majority, stored)
     }
@@ -61,15 +59,15 @@ impl Raft {
 
     /// Figure 2, all servers, first rule (§5.3): if `commitIndex > lastApplied`, apply.
     ///
-    /// The service receives the entries in order, and only when they are durable on this server
-    /// too. At most `max_unapplied` entries wait for the service.
+    /// Entries are handed to the service in order, once they are both committed and durable on this
+    /// server. To bound the queue, at most `max_unapplied` entries are outstanding.
     #[inline]
     pub(super) fn deliver_committed(&mut self) {
         let VolatileState { commit_index, last_delivered, last_applied, pending_restore, .. } =
             &mut self.volatile;
         let apply = &mut self.output.apply;
-        // `log.durable()` would be too early: the entries that a snapshot covers may be durable
-        // before the snapshot is.
+        // Extension: snapshot (down to the `return`). A snapshot is delivered once it is durable.
+        // `log.durable()` cannot tell us that, because the entries may reach the disk first.
         let durable = self.persistent.durable_snapshot.last.index;
         if let Some(meta) = pending_restore.take_if(|meta| meta.last.index <= durable) {
             *last_delivered = meta.last.index;
@@ -79,13 +77,10 @@ impl Raft {
             return;
         }
         let log = &self.persistent.log;
-        let last = if bug!(self, ApplyUncommitted) {
-            log.last().index
-        } else {
-            log.durable().min(*commit_index)
-        };
-        let room = (last_applied.0 + self.config.max_unapplied).saturating_sub(last_delivered.0);
-        let count = last.0.saturating_sub(last_delivered.0).min(room);
+        let last = log.durable().min(*commit_index);
+        bug!(self, ApplyUncommitted => let last = log.last().index);
+        let limit = (last_applied.0 + self.config.max_unapplied).saturating_sub(last_delivered.0);
+        let count = last.0.saturating_sub(last_delivered.0).min(limit);
         for _ in 0..count {
             let Some(entry) = log.entry(last_delivered.next()) else { break };
             *last_delivered = entry.id.index;
@@ -93,10 +88,11 @@ impl Raft {
         }
     }
 
+    /// Advances `lastApplied` when the service reports that it has applied the log up to `index`.
     pub(super) fn on_applied(&mut self, index: Index) {
         self.volatile.last_applied = self.volatile.last_applied.max(index);
         self.output.emit(Event::Applied { index });
-        self.update_current_at();
-        self.answer_reads();
+        self.update_current_at(); // Extension: stale_reads.
+        self.answer_reads(); // Extension: reads.
     }
 }

@@ -1,7 +1,7 @@
 //! The settings of one server.
 
 use super::bugs::Bug;
-use super::snapshot::MAX_UNANSWERED;
+use super::extensions::snapshot::MAX_UNANSWERED;
 use super::types::Membership;
 use labrpc::settings;
 use labrpc::{NodeId, Tuning};
@@ -67,8 +67,8 @@ pub struct Config {
     /// [`Node`](super::Node) keeps further ones on its disk, while the follower gains ground.
     /// `None`: `max_uncommitted` entries, only in memory, and only after a snapshot.
     pub transfer_log_bytes: Option<u64>,
-    /// The number of heartbeats for which a leader continues a snapshot of which the follower has a
-    /// part, if the follower acknowledges no chunk. A large snapshot deserves more patience.
+    /// How many heartbeats a leader waits for a chunk to be acknowledged before it abandons a
+    /// partly transferred snapshot for a newer one. Use a higher value for large snapshots.
     pub snapshot_patience: u32,
     /// Whether the snapshots of all servers at the same entry have the same bytes. Then a follower
     /// keeps what it has received of a snapshot when a new or restarted leader begins to send it.

@@ -5,16 +5,17 @@
 //! first [`ReadIndex`](super::message::ReadIndex). With the same generator, the same inputs
 //! therefore have the same effects in a simulation, in a unit test and on a real machine.
 //!
-//! The state of Figure 2 is in [`super::state`]. This file passes each input to its rule, and
-//! contains what the rules share. The rules are in `election`, `replication` and `commit`.
+//! [`Raft::step`] passes each input to its handler in `election.rs`, `replication.rs` or
+//! `commit.rs`. Messages go through `on_message`, at the end of this file, which first applies
+//! Figure 2's rule for higher terms.
 
-use super::archive::Segment;
 use super::bugs::bug;
+use super::catch_up::archive::Segment;
+use super::catch_up::errand::Errand;
+use super::catch_up::link::Link;
 use super::config::Config;
-use super::errand::Errand;
-use super::link::Link;
+use super::extensions::membership::MembershipChange;
 use super::log::Log;
-use super::membership::MembershipChange;
 use super::message::Message;
 use super::quorum::Quorum;
 use super::ready::{Outbox, Promise, Ready};
@@ -39,7 +40,8 @@ pub enum Input {
         /// The message.
         message: Message,
     },
-    /// A message of the current leader arrived, which the driver passes on later or never.
+    /// The driver received a message from the current leader but had to delay or drop it. The
+    /// server still resets its election timer.
     LeaderIsAlive {
         /// The sender.
         leader: NodeId,
@@ -115,9 +117,9 @@ pub struct View {
     pub last: EntryId,
     /// The highest index up to which the log is durable.
     pub durable: Index,
-    /// The service has applied everything that was committed at this time. The time counts from
-    /// the arrival of a message, so it can be too late by the delay of that message. At first, the
-    /// time at which this server started.
+    /// The service has applied everything that was committed at this time, which is initially the
+    /// server's start time. It is measured when a message arrives, so it can be too late by that
+    /// message's network delay.
     pub current_at: Time,
 }
 
@@ -135,6 +137,8 @@ pub struct Raft {
     pub(super) volatile: VolatileState,
     pub(super) candidate: CandidateState,
     pub(super) leader: LeaderState,
+
+    // Extension: catch_up (both fields).
     pub(super) links: BTreeMap<NodeId, Link>,
     pub(super) archive: VecDeque<Segment>,
 
@@ -145,7 +149,7 @@ pub struct Raft {
     pub(super) has_errand_runner: bool,
     /// The next [`Ready`], still incomplete.
     pub(super) output: Box<Ready>,
-    /// An empty [`Ready`] for the next use. Its lists have kept their memory.
+    /// An empty [`Ready`], kept so that its allocations can be reused.
     spare: Option<Box<Ready>>,
 }
 
@@ -210,6 +214,7 @@ impl Raft {
             Input::Message { from, message } => self.on_message(from, message),
             Input::LeaderIsAlive { leader } => self.follow_leader(self.term(), leader),
             Input::Propose { id, command } => self.on_propose(id, command),
+            // The next five inputs belong to extensions.
             Input::Read { id } => self.on_read(id),
             Input::FollowerRead { id } => self.on_follower_read(id),
             Input::ChangeMembership { id, change } => self.on_change_membership(id, change),
@@ -255,8 +260,8 @@ impl Raft {
         }
     }
 
-    /// Whether this server needs [`Input::Applied`] to continue: for reads, or because the service
-    /// has no room for more entries.
+    /// Whether this server is waiting for [`Input::Applied`], either to answer a read or because
+    /// the service's queue is full.
     pub fn waits_for_service(&self) -> bool {
         let VolatileState { last_delivered, last_applied, .. } = &self.volatile;
         let is_full = last_delivered.0 >= last_applied.0 + self.config.max_unapplied;
@@ -275,7 +280,7 @@ impl Raft {
         }
     }
 
-    /// As many entries after `prev` as one message may have. None if the log lacks `prev`.
+    /// As many entries after `prev` as fit in one message, or none if `prev` is not in the log.
     pub(super) fn entries_after(&self, prev: EntryId) -> Vec<Entry> {
         const BYTES: usize = 256 << 10;
         let log = &self.persistent.log;
@@ -310,15 +315,13 @@ impl Raft {
         own.into_iter().chain(pending).chain(self.snapshots_in_transfer())
     }
 
-    /// The membership in force: the latest in the log, committed or not (thesis 4.1). If the log
-    /// contains none, that of the snapshot or the initial one.
+    /// The current membership, which is the latest one in the log, committed or not (thesis 4.1).
+    /// If the log has none, it comes from the snapshot or the initial configuration.
     pub fn membership(&self) -> &Membership {
         let memberships = &self.volatile.memberships;
-        if bug!(self, MembershipAfterCommit) {
-            memberships.at(self.volatile.commit_index)
-        } else {
-            &memberships.latest().1
-        }
+        let (_, latest) = memberships.latest();
+        bug!(self, MembershipAfterCommit => return memberships.at(self.volatile.commit_index));
+        latest
     }
 
     // --- shared by all rules
@@ -356,19 +359,20 @@ impl Raft {
             self.set_hard_state(HardState { term, vote: None });
         }
         if self.volatile.role == Role::Leader {
-            self.leader.transfer = None;
+            self.leader.transfer = None; // Extension: transfer.
+            // Extension: catch_up.
             for (peer, _) in std::mem::take(&mut self.links) {
                 self.ask_driver(Errand::Abandon(peer));
             }
-            self.remove_segments_up_to(self.last_log().index);
-            self.fail_reads(leader);
+            self.remove_segments_up_to(self.last_log().index); // Extension: catch_up.
+            self.fail_reads(leader); // Extension: reads.
             self.reset_election_timer();
         }
         self.set_role(Role::Follower);
         self.volatile.leader = leader;
     }
 
-    /// Enters a new term, votes, or both.
+    /// Sets `currentTerm` and `votedFor` in memory. The next write makes them durable.
     #[track_caller]
     pub(super) fn set_hard_state(&mut self, hard_state: HardState) {
         if hard_state.term > self.term() {
@@ -389,12 +393,13 @@ impl Raft {
         }
     }
 
+    /// Restarts the election timer with a new random timeout (§5.2).
     pub(super) fn reset_election_timer(&mut self) {
         let (min, max) = self.config.election_timeout;
         self.volatile.election_deadline = self.now + self.rng.duration_between(min, max);
     }
 
-    /// The promise of a message that depends only on the current term.
+    /// Holds a message back until the current term is durable.
     pub(super) fn promise_term(&self) -> Promise {
         Promise { term: self.term(), ..Promise::default() }
     }
@@ -411,9 +416,10 @@ impl Raft {
             }
         };
         self.output.emit(Event::Appended { index, term, content });
-        self.volatile.memberships.record(&entry);
+        self.volatile.memberships.record(&entry); // Extension: membership.
         let changes_membership = matches!(entry.payload, Payload::Membership(_));
         self.persistent.log.append(entry);
+        // Extension: membership.
         if changes_membership && self.volatile.role == Role::Leader {
             self.track_members();
         }
@@ -427,13 +433,14 @@ impl Raft {
     /// continuing would hide that.
     #[track_caller]
     pub(super) fn truncate(&mut self, from: Index) {
+        // If any bug is planted, `bug!(self)` skips this assertion so that the simulator's own
+        // checks have to find the violation.
         let is_uncommitted = from > self.volatile.commit_index || bug!(self);
         assert!(is_uncommitted, "entry {from} is committed and must not be truncated");
         self.persistent.log.truncate(from);
-        if !bug!(self, CutMembershipInForce) {
-            self.volatile.memberships.truncate(from);
-        }
         self.output.emit(Event::Truncated { from });
+        bug!(self, CutMembershipInForce => return);
+        self.volatile.memberships.truncate(from); // Extension: membership.
     }
 
     fn on_timeout(&mut self) {
@@ -452,9 +459,11 @@ impl Raft {
     /// Handles the timers of a leader.
     fn on_leader_timeout(&mut self) {
         let now = self.now;
+        // Extension: transfer.
         if let Some(failed) = self.leader.transfer.take_if(|transfer| now >= transfer.deadline) {
             self.output.emit(Event::TransferFailed { to: failed.to });
         }
+        // Extension: check_quorum.
         if self.now >= self.leader.check_quorum_deadline {
             self.check_quorum();
         }
@@ -463,7 +472,10 @@ impl Raft {
         }
     }
 
+    /// Figure 2, followers, first rule: respond to RPCs. Every request and reply arrives here,
+    /// whatever the role of this server.
     pub(super) fn on_message(&mut self, from: NodeId, message: Message) {
+        // Extension: check_quorum.
         if self.is_disruptive(&message) {
             let term = message.term().unwrap_or_default();
             return self.output.emit(Event::Ignored { from, term });
@@ -476,12 +488,13 @@ impl Raft {
             self.become_follower(term, None);
         }
         match message {
-            Message::PreVote(request) => self.on_pre_vote(from, &request),
-            Message::PreVoteReply(reply) => self.on_pre_vote_reply(from, &reply),
             Message::RequestVote(request) => self.on_request_vote(from, &request),
             Message::RequestVoteReply(reply) => self.on_request_vote_reply(from, &reply),
             Message::AppendEntries(request) => self.on_append_entries(from, request),
             Message::AppendEntriesReply(reply) => self.on_append_entries_reply(from, &reply),
+            // The remaining messages belong to extensions.
+            Message::PreVote(request) => self.on_pre_vote(from, &request),
+            Message::PreVoteReply(reply) => self.on_pre_vote_reply(from, &reply),
             Message::InstallSnapshot(request) => self.on_install_snapshot(from, request),
             Message::InstallSnapshotReply(reply) => self.on_install_snapshot_reply(from, &reply),
             Message::TimeoutNow(request) => self.on_timeout_now(request.term),

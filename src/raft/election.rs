@@ -1,6 +1,6 @@
 //! Elections (§5.2, §5.4.1; Figure 2, RequestVote and the rules for candidates).
 
-use super::bugs::bug;
+use super::bugs::{self, bug};
 use super::core::Raft;
 use super::message::{Message, RequestVote, RequestVoteReply};
 use super::progress::Progress;
@@ -16,12 +16,14 @@ impl Raft {
     /// passed without a leader.
     pub(super) fn on_election_timeout(&mut self) {
         self.reset_election_timer();
-        self.fail_read_requests(Duration::ZERO);
+        self.fail_read_requests(Duration::ZERO); // Extension: reads.
+        // Extension: membership, repair.
         if !self.may_campaign() || self.waits_for_repair() {
-            // Clients ask the leader that this server names. That leader may have stopped.
+            // Stop redirecting clients to the old leader, which may be down.
             self.volatile.leader = None;
             return;
         }
+        // Figure 2 goes straight to `campaign`. A pre-vote gets there once a majority agrees.
         if self.config.pre_vote { self.start_pre_vote() } else { self.campaign(false) }
     }
 
@@ -35,9 +37,9 @@ impl Raft {
         self.reset_election_timer();
         self.candidate.votes_received.clear();
         self.candidate.replied.clear();
-        self.candidate.by_transfer = by_transfer;
-        // The candidate's own vote, too, counts only when it is durable. So this vote waits in the
-        // outbox, as a message to this server.
+        self.candidate.by_transfer = by_transfer; // Extension: transfer.
+        // Like any other vote, the candidate's own counts only once it is durable, so the candidate
+        // sends it to itself through the outbox.
         let own_vote = RequestVoteReply { term, granted: true };
         let promise = self.promise_own_vote();
         self.outbox.send_after(promise, self.config.me, Message::RequestVoteReply(own_vote));
@@ -62,8 +64,7 @@ impl Raft {
         };
     }
 
-    /// Repeats the requests for votes. If the first requests still wait for the disk, only sets the
-    /// time for the next attempt.
+    /// Retries RequestVote, unless the original requests are still waiting for the disk.
     pub(super) fn retransmit_votes(&mut self) {
         if self.candidate.votes_received.contains(&self.config.me) {
             self.request_votes();
@@ -72,16 +73,15 @@ impl Raft {
         }
     }
 
+    /// Holds a message back until the current term and the vote for `candidate` are durable.
     fn promise_vote(&self, candidate: NodeId) -> Promise {
         Promise { vote: Some(candidate), ..self.promise_term() }
     }
 
     fn promise_own_vote(&self) -> Promise {
-        if bug!(self, SelfVoteNotDurable) {
-            Promise::default()
-        } else {
-            self.promise_vote(self.config.me)
-        }
+        let promise = self.promise_vote(self.config.me);
+        bug!(self, SelfVoteNotDurable => return Promise::default());
+        promise
     }
 
     pub(super) fn other_voters(&self) -> Vec<NodeId> {
@@ -91,19 +91,17 @@ impl Raft {
 
     // --- voting
 
-    /// §5.4.1: a voter denies its vote if its own log is more up-to-date than the candidate's. So
-    /// the winner of an election has every committed entry.
+    /// Whether a log that ends with `candidate` is at least as up-to-date as this server's
+    /// (§5.4.1). This test ensures that the winner of an election has every committed entry.
     pub(super) fn is_up_to_date(&self, candidate: EntryId) -> bool {
+        // This is `last_log()`, unless the disk has lost entries (see `extensions/repair.rs`).
         let own = self.last_log_as_voter();
-        if bug!(self, VoteIgnoresLog) {
-            true
-        } else if bug!(self, VoteIndexBeforeTerm) {
-            (candidate.index, candidate.term) >= (own.index, own.term)
-        } else if bug!(self, VoteRejectsIfEitherGreater) {
-            candidate.term >= own.term && candidate.index >= own.index
-        } else {
-            candidate >= own
-        }
+        // An `EntryId` is ordered by term first and by index second.
+        let is_up_to_date = candidate >= own;
+        bug!(self, VoteIgnoresLog => return true);
+        bug!(self, VoteIndexBeforeTerm => return bugs::compare_index_first(candidate, own));
+        bug!(self, VoteRejectsIfEitherGreater => return bugs::compare_separately(candidate, own));
+        is_up_to_date
     }
 
     /// Figure 2, RequestVote, receiver. Rule 1 (§5.1): refuse an older term. Rule 2 (§5.2, §5.4.1):
@@ -126,19 +124,21 @@ impl Raft {
             Message::RequestVoteReply(RequestVoteReply { term, granted: refusal.is_none() });
         if let Some(why) = refusal {
             self.output.emit(Event::VoteRefused { to: from, term: request.term, why });
-            self.wait_for_unknown_candidate(from, request);
+            self.wait_for_unknown_candidate(from, request); // Extension: membership.
             return self.outbox.send_after(self.promise_term(), from, reply);
         }
         self.set_hard_state(HardState { term, vote: Some(from) });
         // Figure 2, followers: a granted vote resets the election timer, a denied one does not.
         self.reset_election_timer();
-        let promise =
-            if bug!(self, VoteNotDurable) { Promise::default() } else { self.promise_vote(from) };
+        let promise = self.promise_vote(from);
+        bug!(self, VoteNotDurable => let promise = Promise::default());
         self.outbox.send_after(promise, from, reply);
     }
 
     // --- counting votes
 
+    /// Figure 2, candidates, second rule (§5.2): become leader on receiving a majority of the
+    /// votes.
     pub(super) fn on_request_vote_reply(&mut self, from: NodeId, reply: &RequestVoteReply) {
         // A vote counts only in its own term (Students' Guide: term confusion).
         let is_current = reply.term == self.term() || bug!(self, StaleVoteCounted);
@@ -154,26 +154,25 @@ impl Raft {
         }
     }
 
-    /// Figure 2, candidates, second rule (§5.2): whether a majority has voted for this server.
+    /// Whether a majority has voted for this server.
     pub(super) fn has_won(&self) -> bool {
-        let (quorum, votes) = (self.quorum(), &self.candidate.votes_received);
-        if bug!(self, DuplicateVoteCounted) {
-            votes.len() >= quorum.majority()
-        } else if bug!(self, ElectionQuorumEven) {
-            2 * quorum.count(|node| votes.contains(&node)) >= self.membership().voters.len()
-        } else {
-            quorum.reached(|node| votes.contains(&node))
-        }
+        let votes = &self.candidate.votes_received;
+        let has_majority = self.quorum().reached(|node| votes.contains(&node));
+        bug!(self, DuplicateVoteCounted => return votes.len() >= self.quorum().majority());
+        bug!(self, ElectionQuorumEven => return bugs::has_half_of_the_votes(self));
+        has_majority
     }
 
     /// Figure 2, leaders, first rule (§5.2): upon election, send AppendEntries to each server.
     fn become_leader(&mut self) {
         self.set_role(Role::Leader);
         self.volatile.leader = Some(self.config.me);
-        self.leader.reads.begin_term();
+        self.leader.reads.begin_term(); // Extension: reads.
         self.reset_progress();
+        self.track_members(); // Extension: membership.
+        // Extension: check_quorum.
         self.leader.check_quorum_deadline = self.now + self.config.election_timeout.0;
-        // A majority has just voted for this server.
+        // Extension: stale_reads. The votes count as recent contact with a majority.
         self.learn_commit_index(self.volatile.commit_index, self.now);
         if self.config.noop_on_election {
             // The no-op is sent to all servers at once, so it also serves as the first heartbeat.
@@ -184,7 +183,7 @@ impl Raft {
             self.broadcast_heartbeat();
         }
         self.advance_commit_index();
-        self.answer_own_read_requests();
+        self.answer_own_read_requests(); // Extension: reads.
     }
 
     /// Figure 2, volatile state on leaders, reinitialized after election: `nextIndex` is a guess,
@@ -194,15 +193,8 @@ impl Raft {
         let next_index = self.last_log().index.next();
         let start = |peer| (peer, Progress::new(next_index, self.now));
         let progress = self.peers().into_iter().map(start).collect();
-        if bug!(self, LeaderStateNotReset) {
-            let old = std::mem::replace(&mut self.leader.progress, progress);
-            old.iter().for_each(|(&peer, old)| self.on_accepted(peer, old.match_index));
-        } else {
-            self.leader.progress = progress;
-        }
-        if bug!(self, MatchGuessOnElection) {
-            self.peers().into_iter().for_each(|peer| self.on_accepted(peer, next_index.prev()));
-        }
-        self.track_members();
+        bug!(self, LeaderStateNotReset => return bugs::keep_old_match_indexes(self, progress));
+        self.leader.progress = progress;
+        bug!(self, MatchGuessOnElection => bugs::assume_logs_match(self, next_index.prev()));
     }
 }

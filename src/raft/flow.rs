@@ -8,7 +8,8 @@ use crate::pacing::pace::SMALLEST_PIECE;
 use labrpc::NodeId;
 
 impl AppendEntries {
-    /// Whether a large entry follows. With `match_index` 0, `match_term` has no other use.
+    /// Whether this heartbeat announces a large entry. The flag is encoded in `match_term`, which
+    /// is otherwise unused when `match_index` is 0.
     #[inline]
     pub(super) fn is_announcement(&self) -> bool {
         self.match_index == Index(0)
@@ -18,14 +19,17 @@ impl AppendEntries {
 }
 
 impl Raft {
-    /// Sends each follower the entries that it lacks, or a snapshot if these entries are compacted.
-    /// `max_inflight` limits the unacknowledged messages. If reads wait for a round of heartbeats,
-    /// starts that round first.
+    /// Figure 2, leaders, third rule (§5.3): if the last log index is at least a follower's
+    /// `nextIndex`, send it the missing entries, or a snapshot if they have been compacted.
+    ///
+    /// [`Raft::ready`] calls this after every batch of inputs, so it also retries after a
+    /// rejection. At most `max_inflight` messages to a follower can be unacknowledged.
     #[inline]
     pub(super) fn replicate(&mut self) {
         if self.volatile.role != Role::Leader {
             return;
         }
+        // Extension: reads.
         if self.leader.reads.begin_round() {
             self.broadcast_heartbeat();
         }
@@ -59,6 +63,7 @@ impl Raft {
         while let Some(progress) = self.leader.progress.get(&peer)
             && self.can_send(peer, progress)
         {
+            // Extension: snapshot, catch_up.
             if self.is_out_of_reach(peer, progress.next_index) {
                 if !self.load_segment(peer, progress.next_index) {
                     self.start_snapshot(peer);
@@ -77,6 +82,7 @@ impl Raft {
     /// lost probe.
     pub(super) fn send_heartbeat(&mut self, peer: NodeId) {
         let Some(progress) = self.leader.progress.get(&peer) else { return };
+        // Extension: snapshot.
         if matches!(progress.mode, Mode::Snapshot { .. }) {
             self.send_bare_heartbeat(peer, Term(0));
             return self.repeat_chunk(peer);
@@ -93,7 +99,8 @@ impl Raft {
         }
     }
 
-    /// An entry that no piece can hold begins its message. See [`super::keepalive`].
+    /// Warns the follower if the next message starts with an entry large enough to delay
+    /// heartbeats. See [`super::driver::keepalive`].
     #[inline]
     pub(super) fn announce_if_large(&mut self, peer: NodeId, first: &Entry) {
         let size = first.payload.size() as u64;

@@ -107,7 +107,7 @@ impl Log {
     /// is compacted.
     pub fn slice(&self, from: Index, count: usize, bytes: usize) -> Vec<Entry> {
         let Some(slot) = self.slot(from) else { return Vec::new() };
-        let mut room = bytes;
+        let mut remaining = bytes;
         let count = count.min(self.entries.len().saturating_sub(slot));
         if count == 0 {
             return Vec::new();
@@ -115,10 +115,10 @@ impl Log {
         let mut slice = Vec::with_capacity(count);
         for entry in (slot..slot + count).map(|slot| &self.entries[slot]) {
             let size = entry.payload.size();
-            if size > room && !slice.is_empty() {
+            if size > remaining && !slice.is_empty() {
                 break;
             }
-            room = room.saturating_sub(size);
+            remaining = remaining.saturating_sub(size);
             slice.push(entry.clone());
         }
         slice
@@ -131,7 +131,7 @@ impl Log {
         self.totals[count] - self.totals[skipped]
     }
 
-    /// The index before the last entries that take at most this many bytes of memory together.
+    /// The index just before the longest suffix of the log that fits in `bytes` bytes of memory.
     pub fn before_last_bytes(&self, bytes: u64) -> Index {
         let end = self.totals[self.entries.len()];
         Index(self.start.index.0 + self.totals.partition_point(|total| end - total > bytes) as u64)

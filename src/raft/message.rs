@@ -1,7 +1,8 @@
-//! The one-way messages between servers.
+//! The messages that servers exchange.
 //!
-//! A reply is a message like any other, and may arrive late or twice. The receiver recognizes that
-//! by the terms and positions in the reply.
+//! Figure 2 needs only [`RequestVote`], [`AppendEntries`] and their replies. A reply is a one-way
+//! message like any other and may arrive late or twice, so it carries enough information for the
+//! receiver to tell whether it is still relevant.
 
 use super::types::{Entry, EntryId, Index, SnapshotMeta, Term};
 use bytes::Bytes;
@@ -16,7 +17,7 @@ pub use crate::compat::api::items::raft_message::*;
 pub struct RequestVote {
     /// The candidate's term.
     pub term: Term,
-    /// The last entry of the candidate's log.
+    /// The last entry of the candidate's log (`lastLogIndex` and `lastLogTerm`).
     pub last_log: EntryId,
     /// Whether the leader asked for this election. If so, servers answer even if they hear from a
     /// leader (thesis 4.2.3).
@@ -28,7 +29,7 @@ pub struct RequestVote {
 pub struct RequestVoteReply {
     /// The voter's term. A granted vote counts in this term only.
     pub term: Term,
-    /// Whether the candidate received the vote.
+    /// Whether the candidate received the vote (`voteGranted`).
     pub granted: bool,
 }
 
@@ -53,14 +54,15 @@ pub struct PreVoteReply {
 
 /// Sent by leaders to replicate entries, and as a heartbeat (Figure 2, AppendEntries).
 ///
-/// An observer can decode the fields before `entries` without the entries.
+/// `round`, `match_index` and `match_term` belong to extensions. The fields are ordered so that an
+/// observer can decode the start of the message without decoding the entries.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AppendEntries {
     /// The leader's term.
     pub term: Term,
     /// The entry immediately before the new ones (`prevLogIndex` and `prevLogTerm`).
     pub prev_log: EntryId,
-    /// The leader's commit index.
+    /// The leader's commit index (`leaderCommit`).
     pub leader_commit: Index,
     /// The leader's latest round of heartbeats, for reads. Every reply except
     /// [`AppendOutcome::StaleTerm`] confirms that the leader still led when it sent this message.
@@ -84,7 +86,7 @@ pub struct AppendEntriesReply {
     pub term: Term,
     /// The round of the request.
     pub round: u64,
-    /// Whether the follower accepted the entries.
+    /// Whether the follower accepted the entries (`success`).
     pub outcome: AppendOutcome,
 }
 

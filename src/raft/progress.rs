@@ -8,14 +8,16 @@ use std::time::Duration;
 /// A leader's view of one follower (Figure 2, volatile state on leaders).
 #[derive(Clone, Debug)]
 pub struct Progress {
-    /// `matchIndex`: the index up to which the follower's durable log is known to match. A
-    /// measurement: within a term, it decreases only if the follower's disk has lost entries.
+    /// `matchIndex`: the index up to which the follower's durable log is known to match. Within a
+    /// term, it decreases only if the follower's disk has lost entries.
     pub match_index: Index,
-    /// `nextIndex`: the next entry to send. A guess: it may decrease, but stays above
-    /// `match_index`.
+    /// `nextIndex`: the next entry to send. This is only a guess, so it may decrease, but it always
+    /// stays above `match_index`.
     pub next_index: Index,
     /// How the leader currently sends entries.
     pub mode: Mode,
+
+    // The remaining fields belong to extensions.
     /// When the follower last replied in this term. Before the first reply, the time at which the
     /// leader began to replicate to the follower.
     pub last_contact: Time,
@@ -110,7 +112,8 @@ impl Progress {
         is_alive && (self.match_index >= last || (round.was_fast && in_time))
     }
 
-    /// The follower's log matches up to `index`.
+    /// Figure 2, leaders, third rule: update `matchIndex` and `nextIndex` when the follower
+    /// confirms that its log matches up to `index`.
     pub fn acknowledge(&mut self, index: Index) {
         let confirms_next = index.next() >= self.next_index;
         self.match_index = self.match_index.max(index);
@@ -128,8 +131,9 @@ impl Progress {
         }
     }
 
-    /// The follower's log does not contain the entry at `prev`. From `conflict` on, it may differ.
-    /// Decrements `next_index`. Returns false, and changes nothing, if the rejection is outdated.
+    /// Figure 2, leaders, third rule: decrement `nextIndex` when the follower lacks the entry at
+    /// `prev`. `conflict` is the first index at which the logs may differ. If the rejection is
+    /// outdated, this changes nothing and returns false.
     pub fn reject(&mut self, prev: Index, conflict: Index) -> bool {
         let is_current = match self.mode {
             Mode::Probe { .. } => prev.next() == self.next_index,

@@ -76,8 +76,8 @@
 //! [`Input::Timeout`]: super::Input::Timeout
 
 use super::config::MAX_COMMAND;
+use super::extensions::membership::ChangeError;
 use super::log::LogWrite;
-use super::membership::ChangeError;
 use super::message::{AppendEntriesReply, Message};
 use super::types::{Entry, EntryId, HardState, Index, SnapshotMeta, Term};
 use bytes::Bytes;
@@ -132,7 +132,7 @@ impl Ready {
     }
 }
 
-/// Most lists are empty, and then cost one comparison.
+/// Clears a list. Most lists are already empty, and checking for that first is cheaper.
 #[inline]
 fn clear<T>(list: &mut Vec<T>) {
     if !list.is_empty() {
@@ -295,7 +295,7 @@ impl Outbox {
     }
 
     /// Sends a message at once. Only for messages that promise nothing: the compiler does not check
-    /// that, but the laboratory does (`persist-before-send`).
+    /// that, but the simulator does (`persist-before-send`).
     #[inline]
     pub fn send_now(&mut self, to: NodeId, message: Message) {
         self.released.push(Outgoing::Message { to, message });

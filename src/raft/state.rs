@@ -1,19 +1,21 @@
 //! The state of a server, grouped as in Figure 2.
+//!
+//! Where a field holds one of the paper's variables, its comment starts with the paper's name.
 
+use super::extensions::membership::Memberships;
+use super::extensions::reads::{PendingReads, ReadRequests};
+use super::extensions::snapshot::Incoming;
+use super::extensions::stale_reads::KnownCommit;
+use super::extensions::transfer::Transfer;
 use super::log::Log;
-use super::membership::Memberships;
 use super::progress::Progress;
-use super::reads::{PendingReads, ReadRequests};
-use super::snapshot::Incoming;
-use super::stale_reads::KnownCommit;
-use super::transfer::Transfer;
 use super::types::{EntryId, HardState, Index, Role, SnapshotMeta};
 use labrpc::{NodeId, Rng, Time};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Persistent state on all servers. The driver writes each change to the disk
-/// ([`Ready::write`](super::Ready::write)). A message that promises a part of this state waits
-/// until that part is durable.
+/// Persistent state on all servers. The driver writes each change to disk
+/// ([`Ready::write`](super::Ready::write)), and a message that relies on the change is held back
+/// until the write is durable.
 #[derive(Debug)]
 pub struct PersistentState {
     /// `currentTerm` and `votedFor`.
@@ -40,14 +42,18 @@ pub struct VolatileState {
     pub last_delivered: Index,
     /// `lastApplied`: the highest index that the service has applied; at most `last_delivered`.
     pub last_applied: Index,
+    /// The cluster memberships found in the snapshot and the log.
     pub memberships: Memberships,
+    /// When the election timeout expires.
     pub election_deadline: Time,
+
+    // The remaining fields belong to extensions.
     /// When this server started.
     pub started: Time,
     /// When this server last received a message from the leader of its term.
     pub last_leader_contact: Option<Time>,
-    /// The service has applied everything that was committed at this time, as far as this server
-    /// can tell. At first, the time at which this server started.
+    /// As far as this server can tell, the service has applied everything that was committed at
+    /// this time. Initially, this is the server's start time.
     pub current_at: Time,
     /// A commit index that the service has not reached yet. When it does, `current_at` advances.
     pub unapplied_commit: Option<KnownCommit>,
@@ -58,7 +64,7 @@ pub struct VolatileState {
     /// The last entry that this server acknowledged before its disk lost entries. `None` unless a
     /// message from the leader showed the loss.
     pub lost: Option<EntryId>,
-    /// The reads for which this server has asked its leader.
+    /// Reads that are waiting for a read index from the leader.
     pub read_requests: ReadRequests,
 }
 
@@ -82,6 +88,8 @@ pub struct LeaderState {
     /// `nextIndex[]` and `matchIndex[]`.
     pub progress: BTreeMap<NodeId, Progress>,
     pub heartbeat_deadline: Time,
+
+    // The remaining fields belong to extensions.
     pub check_quorum_deadline: Time,
     pub reads: PendingReads,
     /// The transfer of leadership in progress.

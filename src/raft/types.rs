@@ -1,4 +1,4 @@
-//! The nouns of Raft: entries, memberships, snapshots, and the state that survives a crash.
+//! Basic types: entries, memberships, snapshots, and the state that survives a crash.
 
 use bytes::Bytes;
 use labrpc::NodeId;

@@ -1,6 +1,8 @@
-//! Collects the changes of the persistent state into writes, of which one is in progress at a time.
+//! Batches changes to the persistent state into writes.
+//!
+//! Only one write is in progress at a time, so changes made in the meantime go into the next one.
 
-use super::bugs::bug;
+use super::bugs::{self, bug};
 use super::core::Raft;
 use super::ready::{SnapshotWrite, Write};
 use super::state::PersistentState;
@@ -22,7 +24,7 @@ pub(super) struct Writes {
     /// The number of the latest write.
     seq: u64,
     /// The term and vote of the latest write.
-    hard_state: HardState,
+    pub hard_state: HardState,
     /// The snapshot that the next write must contain.
     pub snapshot: Option<SnapshotWrite>,
 }
@@ -45,12 +47,9 @@ impl Raft {
             return None;
         }
         writes.seq += 1;
+        let hard_state = *hard_state;
+        bug!(self, SnapshotBeforeTerm => let hard_state = bugs::delay_term(writes, hard_state));
         let snapshot = writes.snapshot.take();
-        let hard_state = if snapshot.is_some() && bug!(self, SnapshotBeforeTerm) {
-            writes.hard_state
-        } else {
-            *hard_state
-        };
         let write = Write {
             seq: writes.seq,
             hard_state: (hard_state != writes.hard_state).then_some(hard_state),
@@ -64,9 +63,12 @@ impl Raft {
         Some(write)
     }
 
+    /// Handles a completed write by releasing the messages that were waiting for it (Figure 2:
+    /// update stable storage before responding to RPCs).
     pub(super) fn on_durable(&mut self, seq: u64) {
         let Some(done) = self.writes.in_flight.take_if(|write| write.seq == seq) else { return };
         self.outbox.mark_hard_state_durable(done.hard_state);
+        // Extension: snapshot.
         if let Some(meta) = done.snapshot {
             self.persistent.log.mark_snapshot_durable(meta.last.index);
             self.persistent.durable_snapshot = meta;

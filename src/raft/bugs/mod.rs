@@ -1,9 +1,19 @@
-//! Bugs that can be planted in this Raft, for the laboratory to find.
+//! Bugs that can be planted in this Raft for the simulator to find.
 //!
-//! Each row describes one bug. See [`crate::bug_macros`] for the rules. The rows of
-//! [`Bug::OF_MEMBERSHIP`] are in the module `membership`.
+//! This file lists the bugs in the format that [`crate::bug_macros`] describes, and `membership.rs`
+//! continues the list. Each bug takes effect at a `bug!` line next to the rule it breaks. If the
+//! wrong code does not fit on that line, it is in `in_core.rs` or `in_driver.rs`.
 
+mod in_core;
+mod in_driver;
 mod membership;
+
+pub(super) use in_core::{
+    accept_older_snapshot, assume_logs_match, compare_index_first, compare_separately, delay_term,
+    grant_unconfirmed, has_half_of_the_votes, keep_old_match_indexes, keep_own_membership,
+    previous_membership, report_last_index,
+};
+pub(super) use in_driver::{let_snapshot_overtake, log_first};
 
 use labrpc::persister::PersisterBug;
 use membership::with_membership_bugs;

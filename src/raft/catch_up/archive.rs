@@ -4,11 +4,11 @@
 //! leader keeps them in memory up to a limit. Beyond that, it moves them to the *archive*: segments
 //! of committed entries on its disk, which end where the log in memory begins.
 
-use super::core::Raft;
 use super::errand::{Errand, FileJob};
-use super::log::Log;
-use super::progress::{Mode, Progress};
-use super::types::{Entry, EntryId, Index, Role};
+use crate::raft::core::Raft;
+use crate::raft::log::Log;
+use crate::raft::progress::{Mode, Progress};
+use crate::raft::types::{Entry, EntryId, Index, Role};
 use labrpc::NodeId;
 
 /// The most entries in a segment. `max_bytes` limits their commands.
@@ -16,7 +16,7 @@ const SEGMENT_ENTRIES: u64 = 8_192;
 
 /// A part of the archive, in one file.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Segment {
+pub(crate) struct Segment {
     prev: EntryId,
     last: Index,
     /// The memory that its entries took.
@@ -25,12 +25,12 @@ pub(super) struct Segment {
 
 impl Raft {
     /// Whether this server limits the entries for a follower by their size, and archives the rest.
-    pub(super) fn can_archive(&self) -> bool {
+    pub(crate) fn can_archive(&self) -> bool {
         self.has_errand_runner && self.config.transfer_log_bytes.is_some()
     }
 
     /// The size of the entries after this index, in memory and in the archive.
-    pub(super) fn lag_bytes(&self, index: Index) -> u64 {
+    pub(crate) fn lag_bytes(&self, index: Index) -> u64 {
         let segments = self.archive.iter().rev().take_while(|segment| segment.last > index);
         self.persistent.log.bytes_after(index) + segments.map(|it| it.bytes).sum::<u64>()
     }
@@ -54,7 +54,7 @@ impl Raft {
     }
 
     /// The index after which entries stay in memory for followers.
-    pub(super) fn kept_in_memory_after(&self) -> Option<Index> {
+    pub(crate) fn kept_in_memory_after(&self) -> Option<Index> {
         let log = &self.persistent.log;
         let fits = |index: &Index| match self.config.transfer_log_bytes {
             Some(bytes) => *index >= log.before_last_bytes(bytes),
@@ -67,7 +67,7 @@ impl Raft {
     ///
     /// A follower that lags by more than its allowance loses ground. It would never catch up with
     /// the log, so it gets a newer snapshot instead.
-    pub(super) fn trim_archive(&mut self) -> Option<Index> {
+    pub(crate) fn trim_archive(&mut self) -> Option<Index> {
         let in_memory = self.config.transfer_log_bytes.filter(|_| self.can_archive())?;
         let start = self.archive.front().map_or(self.persistent.log.last_compacted(), |it| it.prev);
         let gains_ground = |(peer, index): &(NodeId, Index)| {
@@ -79,7 +79,7 @@ impl Raft {
         oldest
     }
 
-    pub(super) fn remove_segments_up_to(&mut self, index: Index) {
+    pub(crate) fn remove_segments_up_to(&mut self, index: Index) {
         while let Some(&Segment { prev, .. }) = self.archive.front().filter(|it| it.last <= index) {
             self.archive.pop_front();
             self.ask_driver(Errand::File(FileJob::Remove(prev)));
@@ -87,12 +87,12 @@ impl Raft {
     }
 
     /// Whether a follower with the entries up to `index` has no use for the oldest segment.
-    pub(super) fn has_passed_a_segment(&self, index: Index) -> bool {
+    pub(crate) fn has_passed_a_segment(&self, index: Index) -> bool {
         self.archive.front().is_some_and(|segment| segment.last <= index)
     }
 
     /// The entries up to `until` are about to leave the memory.
-    pub(super) fn archive_up_to(&mut self, until: Index) {
+    pub(crate) fn archive_up_to(&mut self, until: Index) {
         let Some(oldest) = self.trim_archive() else { return };
         let mut after = oldest.max(self.persistent.log.last_compacted().index);
         while after < until {
@@ -108,12 +108,12 @@ impl Raft {
     }
 
     /// The segment with the entry at `index`, if it is loaded for this follower.
-    pub(super) fn loaded_segment(&self, peer: NodeId, index: Index) -> Option<&Log> {
+    pub(crate) fn loaded_segment(&self, peer: NodeId, index: Index) -> Option<&Log> {
         self.links.get(&peer)?.segment.as_deref().filter(|it| it.entry(index).is_some())
     }
 
     /// Starts to load the segment with the entry at `index`. Returns false if there is none.
-    pub(super) fn load_segment(&mut self, peer: NodeId, index: Index) -> bool {
+    pub(crate) fn load_segment(&mut self, peer: NodeId, index: Index) -> bool {
         let found = self.archive.get(self.archive.partition_point(|it| it.last < index));
         let Some(&Segment { prev, .. }) = found.filter(|it| it.prev.index < index) else {
             return false;
@@ -125,7 +125,7 @@ impl Raft {
     }
 
     /// `entries` is `None` if the file is unreadable. The follower then gets a snapshot.
-    pub(super) fn on_segment_loaded(&mut self, prev: EntryId, entries: Option<Vec<Entry>>) {
+    pub(crate) fn on_segment_loaded(&mut self, prev: EntryId, entries: Option<Vec<Entry>>) {
         if entries.is_none() {
             self.remove_segments_up_to(self.last_log().index);
         }

@@ -1,13 +1,13 @@
 //! Work for the driver that helps a follower to catch up. Safety never depends on it, so it is not
-//! part of [`super::Ready`], and only the driver of [`super::Node`] takes it.
+//! part of [`crate::raft::Ready`], and only the driver of [`crate::raft::Node`] takes it.
 
-use super::core::Raft;
-use super::types::{Entry, EntryId, Index};
+use crate::raft::core::Raft;
+use crate::raft::types::{Entry, EntryId, Index};
 use labrpc::NodeId;
 use std::fmt;
 
 #[derive(Debug)]
-pub(super) enum Errand {
+pub(crate) enum Errand {
     File(FileJob),
     /// Ask the service for a snapshot of its current state.
     TakeSnapshot,
@@ -19,7 +19,7 @@ pub(super) enum Errand {
 
 /// A job for a segment of the [archive](super::archive). The entry before a segment names it.
 #[derive(Debug)]
-pub(super) enum FileJob {
+pub(crate) enum FileJob {
     Store(EntryId, Vec<Entry>),
     /// The result goes to [`Raft::on_segment_loaded`].
     Load(EntryId),
@@ -28,7 +28,7 @@ pub(super) enum FileJob {
 
 /// What a transfer carries.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Cargo {
+pub(crate) enum Cargo {
     SnapshotTo(NodeId, Index),
     SnapshotFrom(NodeId, Index),
     EntriesTo(NodeId),
@@ -47,13 +47,13 @@ impl fmt::Display for Cargo {
 }
 
 impl Raft {
-    pub(super) fn ask_driver(&mut self, errand: Errand) {
+    pub(crate) fn ask_driver(&mut self, errand: Errand) {
         if self.has_errand_runner {
             self.errands.push(errand);
         }
     }
 
-    pub(super) fn report_transfer(&mut self, to: NodeId, cargo: Cargo, bytes: u64, done: bool) {
+    pub(crate) fn report_transfer(&mut self, to: NodeId, cargo: Cargo, bytes: u64, done: bool) {
         self.ask_driver(Errand::Advanced(to, cargo, bytes));
         if done {
             self.ask_driver(Errand::Finished(to));

@@ -1,18 +1,18 @@
-//! What a leader knows about the way to a follower that gets much data. Other followers have no
-//! [`Link`], and cost nothing here.
+//! What a leader knows about its network link to a follower. Only followers that receive a lot of
+//! data have a [`Link`], so the others add no overhead.
 
-use super::core::Raft;
 use super::errand::Cargo;
-use super::log::Log;
-use super::types::{EntryId, Index};
 use crate::pacing::pace::{Pace, SMALLEST_PIECE};
+use crate::raft::core::Raft;
+use crate::raft::log::Log;
+use crate::raft::types::{EntryId, Index};
 use labrpc::{NodeId, Time};
 
 /// If a follower lacks this many bytes of committed entries, sending them counts as a transfer.
 const LONG_LAG: u64 = 1 << 20;
 
 #[derive(Debug, Default)]
-pub(super) struct Link {
+pub(crate) struct Link {
     pub pace: Pace,
     /// The AppendEntries whose round trip is being measured: its last entry, size and time.
     timed: Option<(Index, u64, Time)>,
@@ -44,7 +44,7 @@ pub(super) struct Link {
 
 /// Whether a newer snapshot should replace the one in transfer.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) enum Freshness {
+pub(crate) enum Freshness {
     /// The follower has not replied yet.
     #[default]
     Undecided,
@@ -83,20 +83,20 @@ impl Link {
 }
 
 impl Raft {
-    pub(super) fn link(&mut self, peer: NodeId) -> &mut Link {
+    pub(crate) fn link(&mut self, peer: NodeId) -> &mut Link {
         self.links.entry(peer).or_default()
     }
 
     /// The most bytes of commands in the next AppendEntries. Heartbeats wait behind them.
     #[inline]
-    pub(super) fn append_bytes(&self, peer: NodeId) -> usize {
+    pub(crate) fn append_bytes(&self, peer: NodeId) -> usize {
         let piece = self.links.get(&peer).map_or(SMALLEST_PIECE, |link| link.pace.piece());
         self.config.max_bytes.min(piece as usize)
     }
 
     /// The leader has sent this many bytes of entries, up to `last`.
     #[inline]
-    pub(super) fn time_entries(&mut self, peer: NodeId, last: Index, bytes: u64) {
+    pub(crate) fn time_entries(&mut self, peer: NodeId, last: Index, bytes: u64) {
         let (now, is_large) = (self.now, bytes >= SMALLEST_PIECE / 2);
         if is_large || self.links.contains_key(&peer) {
             let link = self.link(peer);
@@ -108,7 +108,7 @@ impl Raft {
 
     /// A follower has acknowledged new entries, up to `index`.
     #[inline(never)]
-    pub(super) fn measure_entries(&mut self, peer: NodeId, index: Index) {
+    pub(crate) fn measure_entries(&mut self, peer: NodeId, index: Index) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         if let Some((_, bytes, sent)) = link.timed.take_if(|(last, ..)| *last <= index) {
             let (elapsed, heartbeat) = (self.now.since(sent), self.config.heartbeat);
@@ -128,7 +128,7 @@ impl Raft {
     }
 
     /// After a rejection, the follower gets the entries from `next_index` on.
-    pub(super) fn restart_link(&mut self, peer: NodeId, next_index: Index) {
+    pub(crate) fn restart_link(&mut self, peer: NodeId, next_index: Index) {
         let lag = self.lag_bytes(next_index.prev());
         let committed = lag.saturating_sub(self.lag_bytes(self.volatile.commit_index));
         let is_archived = !self.archive.is_empty() && self.needs_snapshot(next_index);
@@ -145,7 +145,7 @@ impl Raft {
     /// The leader is about to send the entries after `after`, up to `until`, again. Their first
     /// copies may still wait on a narrow link. If each rejection added a whole window of large
     /// messages, the link would soon carry only copies.
-    pub(super) fn pace_resending(&mut self, peer: NodeId, after: Index, until: Index) {
+    pub(crate) fn pace_resending(&mut self, peer: NodeId, after: Index, until: Index) {
         let bytes = self.lag_bytes(after).saturating_sub(self.lag_bytes(until));
         if bytes > self.config.max_bytes as u64 {
             let link = self.link(peer);

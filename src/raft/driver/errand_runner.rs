@@ -3,10 +3,10 @@
 //! The files of the archive are never synced. Their names end with `.tmp`, so the next start
 //! removes them.
 
-use super::errand::{Cargo, Errand, FileJob};
 use super::node::{Call, Shared};
-use super::types::{Entry, EntryId};
 use crate::pacing::TransferLog;
+use crate::raft::catch_up::errand::{Cargo, Errand, FileJob};
+use crate::raft::types::{Entry, EntryId};
 use futures::StreamExt;
 use futures::channel::mpsc;
 use labrpc::{BlockingDisk, DiskError, Env, NodeId};
@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 #[derive(Default)]
-pub(super) struct ErrandRunner {
+pub(crate) struct ErrandRunner {
     /// The queue of the task that runs the jobs in order. The first job starts that task.
     jobs: Option<mpsc::UnboundedSender<FileJob>>,
     transfers: BTreeMap<NodeId, TransferLog<Cargo>>,

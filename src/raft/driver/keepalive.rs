@@ -6,15 +6,15 @@
 //! The follower's driver delivers this heartbeat again and again, as long as bytes of
 //! the entry arrive. That is safe, because the network may duplicate any message too.
 
-use super::core::Input;
-use super::message::Message;
+use crate::raft::core::Input;
+use crate::raft::message::Message;
 use labrpc::{Env, NodeId, Sleep};
 use std::pin::Pin;
 use std::task::Context;
 use std::time::Duration;
 
 /// An announcement after which no other message of its sender has arrived.
-pub(super) struct Keepalive {
+pub(crate) struct Keepalive {
     from: NodeId,
     message: Message,
     timer: Sleep,

@@ -1,6 +1,6 @@
 //! The queues between a service and the driver of its Raft server, and the replies to calls.
 
-use super::ready::ProposeError;
+use crate::raft::ready::ProposeError;
 use futures::channel::oneshot;
 use std::collections::VecDeque;
 use std::future::Future;
@@ -11,7 +11,7 @@ use std::task::{Context, Poll, Waker};
 
 /// The reply to a call, as a future. If the server has stopped, the reply is
 /// [`ProposeError::NotLeader`].
-pub struct ReplyFuture<T>(pub(super) oneshot::Receiver<Result<T, ProposeError>>);
+pub struct ReplyFuture<T>(pub(crate) oneshot::Receiver<Result<T, ProposeError>>);
 
 impl<T> Future for ReplyFuture<T> {
     type Output = Result<T, ProposeError>;

@@ -1,29 +1,38 @@
-//! The driver performs the work that the pure core requests. See [`super::ready`] for the contract.
+//! The driver connects the pure core to the network, the disk and the clock.
 //!
-//! Each server has one task. The task steps the core with inputs (messages, calls from the service,
-//! finished writes, the timer), takes one [`Ready`], and does the work in it. The task polls a
-//! write like any other source of inputs, so the server continues to communicate while the disk is
-//! busy.
+//! Each server runs a single task. It feeds inputs to the core (messages, calls from the service,
+//! completed writes and timeouts), takes one [`Ready`](super::Ready), and does the work listed
+//! there. A write is polled like any other input, so the server keeps communicating while its disk
+//! is busy.
+//!
+//! Start with the contract in [`super::ready`], then read:
+//!
+//! 1. `node.rs`: the interface that a service uses.
+//! 2. This file: the main loop, `Driver::run`, and its inputs.
+//! 3. `work.rs`: sending, writing and delivering what the core asks for.
+//! 4. `mailbox.rs`: the queues between the service and the driver.
+//! 5. `errand_runner.rs` and `keepalive.rs`: the I/O that helps a slow follower catch up.
 
-use super::bugs::bug;
+mod errand_runner;
+pub(super) mod keepalive;
+pub(super) mod mailbox;
+pub(super) mod node;
+mod work;
+
 use super::config::Config;
 use super::core::{Input, Raft, View};
-use super::errand_runner::ErrandRunner;
-use super::keepalive::Keepalive;
-use super::mailbox::lock;
 use super::message::{InstallSnapshot, Message};
-use super::node::{Call, Delivery, DriverOptions, PendingCalls, Shared};
-use super::ready::{Apply, Outgoing, ProposeError, Ready, Write};
-use super::snapshot_store::{Backlog, SnapshotStore, store};
-use super::storage;
-use super::types::{EntryId, Index, Role};
+use super::storage::snapshot_store::{Backlog, SnapshotStore};
+use super::types::{Index, Role};
 use bytes::Bytes;
-use futures::FutureExt;
+use errand_runner::ErrandRunner;
 use futures::future::BoxFuture;
+use keepalive::Keepalive;
 use labrpc::persister::Persister;
 use labrpc::settings;
-use labrpc::wal::Records;
 use labrpc::{DiskError, Env, NodeId, Sleep, Time};
+use mailbox::lock;
+use node::{Call, DriverOptions, PendingCalls, Shared};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -31,14 +40,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
 
-/// The driver rewrites the log file when the file is more than this many times as large as the
-/// state that it describes, and larger than [`REWRITE_ABOVE`] bytes. The driver checks this only
-/// when it writes a snapshot, which makes the state smaller.
-const REWRITE_FACTOR: u64 = 4;
-const REWRITE_ABOVE: u64 = 8 << 10;
-
 /// What a write returns: the persister, for the next write, and the result.
-type Written = (Box<Persister>, Result<(), DiskError>);
+pub(super) type Written = (Box<Persister>, Result<(), DiskError>);
 
 /// At most one write is in progress.
 enum DiskState {
@@ -61,9 +64,9 @@ pub(super) struct Driver {
     has_old_snapshots: bool,
     /// For each follower, the chunk that the store is reading, with its request.
     reading: BTreeMap<NodeId, (InstallSnapshot, BoxFuture<'static, (Bytes, bool)>)>,
-    /// Completes when the store has room for another chunk from the leader.
+    /// Completes when the store can accept another chunk from the leader.
     receiving: Option<BoxFuture<'static, ()>>,
-    /// The latest chunk that has arrived while the store had no room.
+    /// The latest chunk that arrived while the store was busy.
     waiting_chunk: Option<(NodeId, InstallSnapshot)>,
     errands: ErrandRunner,
     keepalive: Option<Keepalive>,
@@ -243,7 +246,9 @@ impl Driver {
                 _ => !self.shared.calls.is_idle() && self.poll_call(context),
             };
             if has_input {
-                (count, last, self.source) = (count + 1, source, source);
+                count += 1;
+                last = source;
+                self.source = source;
             } else if source == last {
                 self.is_drained = count > 0;
                 return if count > 0 { Poll::Ready(Ok(())) } else { Poll::Pending };
@@ -312,7 +317,7 @@ impl Driver {
         // Ignore a message that does not decode: its sender runs another version.
         let Ok(message) = labgob::decode(body) else { return };
         Keepalive::observe(&mut self.keepalive, (from, &message), &self.env, self.config.heartbeat);
-        if let Some(term) = self.backlog.lacks_room(&mut *self.snapshots, &message, body.len()) {
+        if let Some(term) = self.backlog.lacks_space(&mut *self.snapshots, &message, body.len()) {
             // As if the network had lost the message, except that no election follows.
             if term == self.raft.term() {
                 self.step(Input::LeaderIsAlive { leader: from });
@@ -325,7 +330,7 @@ impl Driver {
             Message::InstallSnapshot(chunk)
                 if self.receiving.is_some() && chunk.term == self.raft.term() =>
             {
-                // A repetition is shorter than its first copy.
+                // Keep the first copy of a chunk, because a retransmission is shorter.
                 let place = |it: &InstallSnapshot| (it.term, it.snapshot.last, it.offset);
                 if self.waiting_chunk.as_ref().is_none_or(|(_, it)| place(it) != place(&chunk)) {
                     self.waiting_chunk = Some((from, chunk));
@@ -337,7 +342,7 @@ impl Driver {
     }
 
     fn poll_waiting_chunk(&mut self, context: &mut Context<'_>) -> Option<Input> {
-        self.receiving.take_if(|room| room.as_mut().poll(context).is_ready()).map(drop)?;
+        self.receiving.take_if(|wait| wait.as_mut().poll(context).is_ready()).map(drop)?;
         let (from, chunk) = self.waiting_chunk.take()?;
         Some(Input::Message { from, message: Message::InstallSnapshot(chunk) })
     }
@@ -402,158 +407,6 @@ impl Driver {
         };
         self.step(input);
         true
-    }
-
-    // --- work
-
-    #[inline]
-    fn carry_out(&mut self, mut ready: Box<Ready>) {
-        if !ready.events.is_empty() {
-            self.env.emit_with_sources(&ready.events, &ready.sources);
-        }
-        drain(&mut ready.chunks, |chunk| self.receiving = self.snapshots.receive(chunk));
-        // Send before the write begins: the write may drop a snapshot that `send` still reads.
-        ready.send.iter().for_each(|outgoing| self.send(outgoing));
-        if let Some(write) = &ready.write {
-            self.begin_write(write);
-        } else if matches!(self.disk, DiskState::Idle(_)) {
-            self.backlog = Backlog::default();
-        }
-        self.deliver(&mut ready.apply);
-        drain(&mut ready.proposals, |(id, result)| {
-            if matches!(result, Err(ProposeError::Busy | ProposeError::TooLarge(_))) {
-                self.shared.refused.fetch_add(1, Ordering::Relaxed);
-            }
-            if let Some(caller) = self.calls.proposals.remove(&id) {
-                _ = caller.send(result);
-            }
-        });
-        drain(&mut ready.reads, |(id, result)| {
-            if let Some(caller) = self.calls.reads.remove(&id) {
-                _ = caller.send(result);
-            }
-        });
-        drain(&mut self.raft.errands, |errand| self.errands.run(errand, &self.env, &self.shared));
-        self.raft.recycle(ready);
-        if self.has_old_snapshots {
-            self.release_old_snapshots();
-        }
-    }
-
-    /// An idle server writes no further snapshot, and would keep the space of the old ones.
-    #[inline(never)]
-    fn release_old_snapshots(&mut self) {
-        let latest = self.raft.persistent.snapshot.last;
-        if self.raft.needed_snapshots().all(|needed| needed == latest) {
-            self.snapshots.release_before(latest);
-            self.has_old_snapshots = false;
-        }
-    }
-
-    #[inline]
-    fn send(&mut self, outgoing: &Outgoing) {
-        match *outgoing {
-            Outgoing::Message { to, ref message } => self.send_message(to, message),
-            Outgoing::Chunk { to, term, ref snapshot, offset, length } => {
-                let (last, snapshot, data) = (snapshot.last, snapshot.clone(), Bytes::new());
-                let request = InstallSnapshot { term, snapshot, offset, done: false, data };
-                // The core repeats an overdue chunk, even while the store reads it.
-                if self.reading.get(&to).is_some_and(|(reading, _)| *reading == request) {
-                    return;
-                }
-                let mut read = self.snapshots.read(last, offset, length);
-                match (&mut read).now_or_never() {
-                    Some(content) => self.send_chunk(to, request, content),
-                    None => _ = self.reading.insert(to, (request, read)),
-                }
-            }
-        }
-    }
-
-    fn send_chunk(&mut self, to: NodeId, request: InstallSnapshot, (data, done): (Bytes, bool)) {
-        self.send_message(to, &Message::InstallSnapshot(InstallSnapshot { data, done, ..request }));
-    }
-
-    fn send_message(&mut self, to: NodeId, message: &Message) {
-        // Encode into a reused buffer and copy the result: that needs only one allocation, of the
-        // exact size, for each message.
-        self.scratch.clear();
-        labgob::encode_into(&mut self.scratch, message).expect("the settings limit each message");
-        self.env.send(to, message.kind(), Bytes::copy_from_slice(&self.scratch));
-    }
-
-    #[inline]
-    fn deliver(&mut self, apply: &mut Vec<Apply>) {
-        if apply.is_empty() {
-            return;
-        }
-        self.shared.deliveries.change(|deliveries| {
-            for item in apply.drain(..) {
-                let delivery = match item {
-                    Apply::Entry(entry) => Delivery::Entry(entry),
-                    Apply::Snapshot(meta) => {
-                        let content = self.snapshots.deliver(meta.last);
-                        Delivery::Snapshot { meta, content }
-                    }
-                };
-                if matches!(delivery, Delivery::Snapshot { .. }) && bug!(self, ApplyRacesInstall) {
-                    deliveries.push_front(delivery);
-                } else {
-                    deliveries.push_back(delivery);
-                }
-            }
-        });
-    }
-
-    /// Starts a write. The core returns no other write before this one is durable.
-    #[inline(never)]
-    fn begin_write(&mut self, write: &Write) {
-        let DiskState::Idle(persister) = std::mem::replace(&mut self.disk, DiskState::Changing)
-        else {
-            unreachable!("the core returns one write at a time");
-        };
-        let snapshot = write.snapshot.as_ref().map(|snapshot| {
-            let needed: Vec<EntryId> = self.raft.needed_snapshots().collect();
-            self.has_old_snapshots = true;
-            self.snapshots.persist(snapshot, &needed)
-        });
-        let state = snapshot.as_ref().and_then(|_| self.shorter_log(persister.log_size()));
-        let state = state.filter(|it| self.snapshots.takes_entries(it.size() as u64, 0));
-        let rewrites = state.is_some();
-        let records = state.unwrap_or_else(|| storage::records(write));
-        self.backlog = Backlog(records.size() as u64);
-        let job: BoxFuture<'static, Written> = if bug!(self, SnapLogNotAtomic) {
-            Box::pin(async move {
-                let (persister, result) = store(persister, None, records, rewrites).await;
-                match result {
-                    Ok(()) => store(persister, snapshot, Records::default(), false).await,
-                    Err(_) => (persister, result),
-                }
-            })
-        } else {
-            Box::pin(store(persister, snapshot, records, rewrites))
-        };
-        self.disk = DiskState::Busy(write.seq, job);
-        self.is_write_new = true;
-    }
-
-    /// The records of the whole persistent state, if they should replace a log file of this size.
-    fn shorter_log(&self, log_size: u64) -> Option<Records> {
-        let least = settings::LOG_REWRITE_BYTES.limit(&self.raft.tuning, REWRITE_ABOVE);
-        let is_worthwhile = |size: usize| log_size > least.max(REWRITE_FACTOR * size as u64);
-        let state = self.raft.persistent_state();
-        // The commands alone often decide it. That saves a copy of them, which can be large.
-        let commands = state.entries.iter().map(|entry| entry.payload.size()).sum();
-        let records = is_worthwhile(commands).then(|| storage::records_of(&state))?;
-        is_worthwhile(records.size()).then_some(records)
-    }
-}
-
-/// Most lists of a [`Ready`] are empty, and then cost one comparison.
-#[inline]
-fn drain<T>(list: &mut Vec<T>, take: impl FnMut(T)) {
-    if !list.is_empty() {
-        list.drain(..).for_each(take);
     }
 }
 

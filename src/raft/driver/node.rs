@@ -2,20 +2,20 @@
 //!
 //! A service uses a [`Node`]. Its main calls are those of the course: `start`, `state`, `snapshot`,
 //! and a stream of entries to apply. Calls that the Raft core must process go into a queue, from
-//! which the [driver](super::driver) takes them.
+//! which the [driver](crate::raft::driver) takes them.
 
-use super::bugs::bug;
-use super::config::Config;
-use super::core::{Raft, View};
-use super::driver::Driver;
+use super::Driver;
 use super::mailbox::{Mailbox, ReplyFuture, lock};
-use super::membership::MembershipChange;
-use super::ready::ProposeError;
-use super::recovery::Recovery;
-use super::snapshot::Incoming;
-use super::snapshot_store::{SnapshotStore, WholeSnapshots};
-use super::storage;
-use super::types::{Entry, EntryId, Index, Membership, Role, SnapshotMeta, Term};
+use crate::raft::bugs::bug;
+use crate::raft::config::Config;
+use crate::raft::core::{Raft, View};
+use crate::raft::extensions::membership::MembershipChange;
+use crate::raft::extensions::snapshot::Incoming;
+use crate::raft::ready::ProposeError;
+use crate::raft::storage;
+use crate::raft::storage::recovery::Recovery;
+use crate::raft::storage::snapshot_store::{SnapshotStore, WholeSnapshots};
+use crate::raft::types::{Entry, EntryId, Index, Membership, Role, SnapshotMeta, Term};
 use bytes::Bytes;
 use futures::channel::oneshot;
 use labrpc::persister::RecoveryError;
@@ -101,7 +101,7 @@ pub struct Node {
 }
 
 /// What the service and the driver share. Neither holds a lock while it waits.
-pub(super) struct Shared {
+pub(crate) struct Shared {
     pub view: Mutex<View>,
     /// The membership in force, and the index of its entry.
     pub membership: Mutex<Arc<(Index, Membership)>>,
@@ -125,7 +125,7 @@ pub(super) struct Shared {
 }
 
 /// A call from the service.
-pub(super) enum Call {
+pub(crate) enum Call {
     Start(Bytes, oneshot::Sender<Result<EntryId, ProposeError>>),
     Read(oneshot::Sender<Result<Index, ProposeError>>),
     FollowerRead(oneshot::Sender<Result<Index, ProposeError>>),
@@ -145,7 +145,7 @@ pub(super) enum Call {
 
 /// The calls that the core has not answered yet, by the id that the driver gave them.
 #[derive(Default)]
-pub(super) struct PendingCalls {
+pub(crate) struct PendingCalls {
     pub last_id: u64,
     pub proposals: BTreeMap<u64, oneshot::Sender<Result<EntryId, ProposeError>>>,
     pub reads: BTreeMap<u64, oneshot::Sender<Result<Index, ProposeError>>>,
@@ -186,9 +186,7 @@ impl Node {
         if !bug!(raft, OutdatedPeersHeard) {
             env.refuse_outdated_peers();
         }
-        if bug!(raft, BootNumberTrusted) {
-            env.plant_boot_number_bug();
-        }
+        bug!(raft, BootNumberTrusted => env.plant_boot_number_bug());
         let shared = Arc::new(Shared {
             view: Mutex::new(raft.view()),
             membership: Mutex::new(Arc::new(raft.volatile.memberships.latest().clone())),

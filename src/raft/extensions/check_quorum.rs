@@ -1,17 +1,17 @@
 //! Check quorum: a leader without a majority steps down (thesis 6.2), and the followers of a live
 //! leader ignore candidates (thesis 4.2.3).
 
-use super::bugs::bug;
-use super::core::Raft;
-use super::message::Message;
-use super::progress::Progress;
-use super::types::Role;
+use crate::raft::bugs::bug;
+use crate::raft::core::Raft;
+use crate::raft::message::Message;
+use crate::raft::progress::Progress;
+use crate::raft::types::Role;
 use labrpc::{NodeId, Time};
 
 impl Raft {
     /// Steps down if no majority has replied within the shortest election timeout. Another server
     /// may already lead, and clients should look for that server (thesis 6.2).
-    pub(super) fn check_quorum(&mut self) {
+    pub(crate) fn check_quorum(&mut self) {
         self.leader.check_quorum_deadline = self.now + self.config.election_timeout.0;
         let has_quorum = self.quorum().reached(|node| self.is_active(node));
         if self.config.check_quorum && !has_quorum && !bug!(self, LeaderStaysWithoutQuorum) {
@@ -21,7 +21,7 @@ impl Raft {
 
     /// Whether a member has replied within the shortest election timeout. The leader itself counts
     /// as active.
-    pub(super) fn is_active(&self, node: NodeId) -> bool {
+    pub(crate) fn is_active(&self, node: NodeId) -> bool {
         let min = self.config.election_timeout.0;
         let has_replied = |progress: &Progress| self.now < progress.last_contact + min;
         node == self.config.me || self.leader.progress.get(&node).is_some_and(has_replied)
@@ -30,7 +30,7 @@ impl Raft {
     /// Whether to ignore this message. With check quorum, a server that heard from a leader within
     /// the shortest election timeout ignores a request for its vote, unless that leader asked for
     /// the election (thesis 4.2.3). So does a server on whose reply a lease may still depend.
-    pub(super) fn is_disruptive(&self, message: &Message) -> bool {
+    pub(crate) fn is_disruptive(&self, message: &Message) -> bool {
         match message {
             Message::RequestVote(request) if !request.transfer => {
                 let is_later = request.term > self.term();
@@ -42,7 +42,7 @@ impl Raft {
     }
 
     /// Whether this server leads, or heard from its leader within the shortest election timeout.
-    pub(super) fn hears_leader(&self) -> bool {
+    pub(crate) fn hears_leader(&self) -> bool {
         let min = self.config.election_timeout.0;
         let is_recent = self.volatile.last_leader_contact.is_some_and(|at| self.now < at + min);
         self.volatile.role == Role::Leader || (self.volatile.leader.is_some() && is_recent)
@@ -51,9 +51,9 @@ impl Raft {
     /// Whether the lease of a leader may still depend on a reply from this server. After a restart,
     /// a server does not know to which leaders it has replied. So its start counts as a contact
     /// with a leader.
-    pub(super) fn may_back_lease(&self) -> bool {
-        let started =
-            if bug!(self, RestartedVoterVotes) { Time::ZERO } else { self.volatile.started };
+    pub(crate) fn may_back_lease(&self) -> bool {
+        let started = self.volatile.started;
+        bug!(self, RestartedVoterVotes => let started = Time::ZERO);
         let contact = self.volatile.last_leader_contact.map_or(started, |at| at.max(started));
         self.config.lease.is_some() && self.now < contact + self.config.election_timeout.0
     }

@@ -18,14 +18,14 @@
 //! of its removal may still request votes. With check quorum, the others ignore these requests
 //! while they hear from a leader (4.2.3).
 
-use super::bugs::bug;
-use super::core::Raft;
-use super::errand::Errand;
-use super::message::{Message, RequestVote, TimeoutNow};
-use super::progress::{CatchUpRound, Progress};
-use super::quorum::Quorum;
-use super::ready::ProposeError;
-use super::types::{Entry, EntryId, Index, Membership, Payload, Role, SnapshotMeta};
+use crate::raft::bugs::bug;
+use crate::raft::catch_up::errand::Errand;
+use crate::raft::core::Raft;
+use crate::raft::message::{Message, RequestVote, TimeoutNow};
+use crate::raft::progress::{CatchUpRound, Progress};
+use crate::raft::quorum::Quorum;
+use crate::raft::ready::ProposeError;
+use crate::raft::types::{Entry, EntryId, Index, Membership, Payload, Role, SnapshotMeta};
 use labrpc::{NodeId, Time};
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
@@ -194,7 +194,7 @@ impl Memberships {
 impl Raft {
     /// An administrator proposes a change. The result is the id of the entry with the new
     /// membership. The change is permanent when that entry is committed.
-    pub(super) fn on_change_membership(&mut self, id: u64, change: MembershipChange) {
+    pub(crate) fn on_change_membership(&mut self, id: u64, change: MembershipChange) {
         let result = self.change_membership(change);
         self.output.proposals.push((id, result));
     }
@@ -202,7 +202,7 @@ impl Raft {
     /// Checks that a majority of the voters after a change has answered a heartbeat that was sent
     /// after `asked_at`. An earlier reply may come from a server that has stopped since. The first
     /// call starts these heartbeats, so the caller must ask again.
-    pub(super) fn confirm_voters(
+    pub(crate) fn confirm_voters(
         &mut self,
         change: MembershipChange,
         asked_at: Time,
@@ -251,7 +251,7 @@ impl Raft {
     /// A server that is being removed could have the only log that contains the removal. Then the
     /// others may be unable to win an election. Such a server does not count its own vote (thesis
     /// 4.2.2).
-    pub(super) fn may_campaign(&self) -> bool {
+    pub(crate) fn may_campaign(&self) -> bool {
         let (me, memberships) = (self.config.me, &self.volatile.memberships);
         let (since, membership) = memberships.latest();
         let is_leaving = *since > self.volatile.commit_index
@@ -262,7 +262,7 @@ impl Raft {
     /// A candidate delays its next election for a rival that has a later log, and that it does not
     /// know as a voter. The rival gets no requests from this server, so it learns of each term too
     /// late. Without pre-votes, this server could always have voted for itself by then.
-    pub(super) fn wait_for_unknown_candidate(&mut self, from: NodeId, request: &RequestVote) {
+    pub(crate) fn wait_for_unknown_candidate(&mut self, from: NodeId, request: &RequestVote) {
         let is_rival = self.volatile.role == Role::Candidate && request.term == self.term();
         let is_ahead = request.last_log != self.last_log() && self.is_up_to_date(request.last_log);
         if is_rival && is_ahead && !self.membership().voters.contains(&from) {
@@ -297,7 +297,7 @@ impl Raft {
 
     /// Starts to replicate to new members. The leader also replicates to a removed member until the
     /// removal is committed, so that this member learns of its removal.
-    pub(super) fn track_members(&mut self) {
+    pub(crate) fn track_members(&mut self) {
         let (last, now) = (self.last_log().index, self.now);
         let membership = self.membership().clone();
         for peer in membership.members().filter(|&node| node != self.config.me) {
@@ -312,20 +312,18 @@ impl Raft {
     }
 
     /// Whether the latest membership commits when the commit index rises from `before` to `index`.
-    pub(super) fn commits_membership(&self, before: Index, index: Index) -> bool {
+    pub(crate) fn commits_membership(&self, before: Index, index: Index) -> bool {
         let changed = self.volatile.memberships.latest().0;
-        if bug!(self, ChangeCommittedInPassing) {
-            changed == index
-        } else {
-            before < changed && changed <= index
-        }
+        let commits = before < changed && changed <= index;
+        bug!(self, ChangeCommittedInPassing => return changed == index);
+        commits
     }
 
     /// The latest membership is committed. The leader announces that to the removed members with
     /// one last heartbeat, and then forgets them. A leader that has removed itself steps down
     /// (thesis 4.2.2). Before that, this leader asks the voter with the highest match index to
     /// start an election.
-    pub(super) fn on_membership_committed(&mut self) {
+    pub(crate) fn on_membership_committed(&mut self) {
         let membership = self.membership().clone();
         let peers = self.leader.progress.keys().copied();
         let removed: Vec<NodeId> = peers.filter(|&peer| !membership.contains(peer)).collect();

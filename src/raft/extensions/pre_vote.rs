@@ -1,16 +1,16 @@
 //! Pre-vote (thesis 9.6): a server starts an election only if it could win.
 
-use super::bugs::bug;
-use super::core::Raft;
-use super::message::{Message, PreVote, PreVoteReply};
-use super::types::Role;
+use crate::raft::bugs::bug;
+use crate::raft::core::Raft;
+use crate::raft::message::{Message, PreVote, PreVoteReply};
+use crate::raft::types::Role;
 use labrpc::{Event, NodeId, VoteRefusal};
 
 impl Raft {
     /// Asks the other voters whether they would vote for this server. Its term and vote do not
     /// change, so a server that returns from a minority partition does not depose a leader that it
     /// cannot replace (thesis 9.6).
-    pub(super) fn start_pre_vote(&mut self) {
+    pub(crate) fn start_pre_vote(&mut self) {
         self.set_role(Role::PreCandidate);
         self.volatile.leader = None;
         self.candidate.votes_received = vec![self.config.me];
@@ -24,7 +24,7 @@ impl Raft {
     }
 
     /// Tells the sender whether this server would vote for it. Changes no state.
-    pub(super) fn on_pre_vote(&mut self, from: NodeId, request: &PreVote) {
+    pub(crate) fn on_pre_vote(&mut self, from: NodeId, request: &PreVote) {
         let has_leader = self.hears_leader() || self.may_back_lease();
         let refusal = if has_leader && !bug!(self, PreVoteIgnoresLeader) {
             Some(VoteRefusal::LeaderActive)
@@ -46,7 +46,7 @@ impl Raft {
         self.outbox.send_now(from, Message::PreVoteReply(reply));
     }
 
-    pub(super) fn on_pre_vote_reply(&mut self, from: NodeId, reply: &PreVoteReply) {
+    pub(crate) fn on_pre_vote_reply(&mut self, from: NodeId, reply: &PreVoteReply) {
         let is_current = reply.term == self.term().next();
         if self.volatile.role == Role::PreCandidate && reply.granted && is_current {
             self.candidate.votes_received.push(from);

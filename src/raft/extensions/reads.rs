@@ -12,7 +12,7 @@
 //! heartbeat, the followers that answered deny their votes until the shortest election timeout has
 //! passed. This timeout starts when the heartbeat arrives, which is after the leader has sent it.
 //! So the leader counts the lease from the time at which it *sent* the heartbeat. The lease ends
-//! before the timeout passes on the fastest clock ([`Drift`](super::config::Drift)).
+//! before the timeout passes on the fastest clock ([`Drift`](crate::raft::config::Drift)).
 //!
 //! A *follower* can answer a read too. It asks its leader for the index of the read. The leader
 //! takes steps 1 to 3 for the follower, and the follower takes step 4. The reply stays valid even
@@ -21,19 +21,19 @@
 //! request, even at another leader, and use the first reply. But the reply to an *earlier* request
 //! may have an index from before the current read, and miss entries that were committed since.
 
-use super::bugs::bug;
-use super::core::Raft;
-use super::message::{Message, ReadIndex, ReadIndexReply};
-use super::quorum::reached_by;
-use super::ready::ProposeError;
-use super::types::{Index, Role};
+use crate::raft::bugs::{self, bug};
+use crate::raft::core::Raft;
+use crate::raft::message::{Message, ReadIndex, ReadIndexReply};
+use crate::raft::quorum::reached_by;
+use crate::raft::ready::ProposeError;
+use crate::raft::types::{Index, Role};
 use labrpc::{Event, NodeId, Rng, Time};
 use std::collections::VecDeque;
 use std::time::Duration;
 
 /// Who waits for the index of a read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum ReadOrigin {
+pub(crate) enum ReadOrigin {
     /// The service of this server, with the id of its read.
     Service(u64),
     /// A follower, with the number of its request.
@@ -79,7 +79,7 @@ impl PendingReads {
     }
 
     /// A round that is not sent before `asked_at`. Starts one if there is none.
-    pub(super) fn round_since(&mut self, asked_at: Time, now: Time) -> u64 {
+    pub(crate) fn round_since(&mut self, asked_at: Time, now: Time) -> u64 {
         let started = self.roll_call.filter(|(at, _)| *at >= asked_at);
         self.needs_round |= started.is_none();
         self.roll_call.insert(started.unwrap_or((now, self.round + 1))).1
@@ -99,14 +99,16 @@ impl PendingReads {
     pub fn begin_term(&mut self) {
         self.lease_rounds.clear();
         self.roll_call = None;
-        (self.lease_end, self.is_lease_invalid) = (Time::ZERO, false);
+        self.lease_end = Time::ZERO;
+        self.is_lease_invalid = false;
     }
 
     /// Ends the lease for the rest of the term, because leadership is being transferred. The
     /// message that tells the successor to campaign may arrive long after the transfer was given
     /// up.
     pub fn invalidate_lease(&mut self) {
-        (self.lease_end, self.is_lease_invalid) = (Time::ZERO, true);
+        self.lease_end = Time::ZERO;
+        self.is_lease_invalid = true;
     }
 
     /// Whether confirmed reads wait for the service.
@@ -153,18 +155,15 @@ impl ReadRequests {
 /// The leader.
 impl Raft {
     /// The service of this server wants to read.
-    pub(super) fn on_read(&mut self, id: u64) {
+    pub(crate) fn on_read(&mut self, id: u64) {
         self.start_read(ReadOrigin::Service(id));
     }
 
     /// A follower asks for the index of a read.
-    pub(super) fn on_read_index(&mut self, from: NodeId, request: &ReadIndex) {
+    pub(crate) fn on_read_index(&mut self, from: NodeId, request: &ReadIndex) {
         let reader = ReadOrigin::Follower(from, request.number);
-        if self.volatile.role == Role::Leader && bug!(self, FollowerIndexUnconfirmed) {
-            self.grant_read(reader, self.volatile.commit_index)
-        } else {
-            self.start_read(reader)
-        }
+        bug!(self, FollowerIndexUnconfirmed => return bugs::grant_unconfirmed(self, reader));
+        self.start_read(reader);
     }
 
     /// Steps 1 and 2. A lease makes step 3 unnecessary.
@@ -191,7 +190,7 @@ impl Raft {
 
     /// The commit index has advanced. If the entry there is of the current term, the reads that
     /// waited for such an entry continue with step 2.
-    pub(super) fn start_waiting_reads(&mut self) {
+    pub(crate) fn start_waiting_reads(&mut self) {
         if self.has_committed_in_term() {
             for reader in std::mem::take(&mut self.leader.reads.before_commit) {
                 self.leader.reads.register(reader, self.volatile.commit_index);
@@ -201,7 +200,7 @@ impl Raft {
     }
 
     /// Step 3: confirms the reads whose rounds a majority has answered by now.
-    pub(super) fn confirm_reads(&mut self) {
+    pub(crate) fn confirm_reads(&mut self) {
         self.extend_lease();
         // Rounds increase along the list: if the first is unanswered, so are all others.
         let first = self.leader.reads.unconfirmed.first();
@@ -231,7 +230,7 @@ impl Raft {
     }
 
     /// Steps 1 to 3 are done. Step 4 remains for the server whose service reads.
-    fn grant_read(&mut self, reader: ReadOrigin, index: Index) {
+    pub(crate) fn grant_read(&mut self, reader: ReadOrigin, index: Index) {
         match reader {
             ReadOrigin::Service(id) => self.leader.reads.confirmed.push((id, index, self.now)),
             ReadOrigin::Follower(follower, number) => {
@@ -254,12 +253,14 @@ impl Raft {
     fn extend_lease(&mut self) {
         let Some(drift) = self.config.lease else { return };
         let timeout = self.config.election_timeout.0;
-        let length = if bug!(self, LeaseIgnoresDrift) { timeout } else { drift.lease(timeout) };
+        let length = drift.lease(timeout);
+        bug!(self, LeaseIgnoresDrift => let length = timeout);
         while let Some(&(round, sent)) = self.leader.reads.lease_rounds.front()
             && self.is_answered(round)
         {
             self.leader.reads.lease_rounds.pop_front();
-            let start = if bug!(self, LeaseFromReceipt) { self.now } else { sent };
+            let start = sent;
+            bug!(self, LeaseFromReceipt => let start = self.now);
             if !self.leader.reads.is_lease_invalid || bug!(self, LeaseAfterTransfer) {
                 self.leader.reads.lease_end = self.leader.reads.lease_end.max(start + length);
             }
@@ -267,10 +268,9 @@ impl Raft {
     }
 
     /// Step 4: answers the confirmed reads whose index the service has applied.
-    pub(super) fn answer_reads(&mut self) {
-        let volatile = &self.volatile;
-        let applied =
-            if bug!(self, ReadBeforeApply) { volatile.commit_index } else { volatile.last_applied };
+    pub(crate) fn answer_reads(&mut self) {
+        let applied = self.volatile.last_applied;
+        bug!(self, ReadBeforeApply => let applied = self.volatile.commit_index);
         let answers = &mut self.output.reads;
         self.leader.reads.confirmed.retain(|&(id, index, _)| {
             let is_due = index <= applied;
@@ -283,7 +283,7 @@ impl Raft {
 
     /// The leadership has ended: the reads that are not confirmed fail. Confirmed reads remain
     /// valid.
-    pub(super) fn fail_reads(&mut self, leader: Option<NodeId>) {
+    pub(crate) fn fail_reads(&mut self, leader: Option<NodeId>) {
         let reads = &mut self.leader.reads;
         reads.needs_round = false;
         let unconfirmed = std::mem::take(&mut reads.unconfirmed).into_iter();
@@ -294,7 +294,7 @@ impl Raft {
     }
 
     /// The latest time by which a majority has replied to this leader.
-    pub(super) fn majority_contact(&self) -> Option<Time> {
+    pub(crate) fn majority_contact(&self) -> Option<Time> {
         // Only the leader itself is not in `progress`.
         let contact = |node: NodeId| {
             self.leader.progress.get(&node).map_or(self.now, |progress| progress.last_contact)
@@ -307,14 +307,14 @@ impl Raft {
 /// The follower.
 impl Raft {
     /// The service of this server wants to read, even if this server follows another.
-    pub(super) fn on_follower_read(&mut self, id: u64) {
+    pub(crate) fn on_follower_read(&mut self, id: u64) {
         let Some(leader) = self.volatile.leader.filter(|&leader| leader != self.config.me) else {
             return self.on_read(id);
         };
         let (now, requests) = (self.now, &mut self.volatile.read_requests);
         requests.last += 1;
-        let number =
-            if bug!(self.tuning, stale::READ_NUMBERS_RESTART) { id } else { requests.last };
+        let number = requests.last;
+        bug!(self.tuning, stale::READ_NUMBERS_RESTART => let number = id);
         requests.unanswered.push(ReadRequest { number, id, began: now, sent: now });
         self.request_read_index(leader, number);
     }
@@ -325,7 +325,7 @@ impl Raft {
     }
 
     /// A leader has taken steps 1 to 3 for this server. Step 4 remains.
-    pub(super) fn on_read_index_reply(&mut self, from: NodeId, reply: &ReadIndexReply) {
+    pub(crate) fn on_read_index_reply(&mut self, from: NodeId, reply: &ReadIndexReply) {
         let answers = |request: &ReadRequest| {
             request.number == reply.number || bug!(self, EarlierReadIndexAccepted)
         };
@@ -333,11 +333,8 @@ impl Raft {
         let Some(at) = unanswered.iter().position(answers) else { return };
         let ReadRequest { id, began, .. } = self.volatile.read_requests.unanswered.remove(at);
         self.output.emit(Event::FollowerRead { leader: from, index: reply.index });
-        let index = if bug!(self, FollowerReadBeforeApply) {
-            self.volatile.last_applied
-        } else {
-            reply.index
-        };
+        let index = reply.index;
+        bug!(self, FollowerReadBeforeApply => let index = self.volatile.last_applied);
         self.leader.reads.confirmed.push((id, index, began));
         self.answer_reads();
     }
@@ -346,7 +343,7 @@ impl Raft {
     /// heartbeat interval: a message may be lost, or the leader may be new. Gives up after the
     /// shortest election timeout: the leader may be unable to hear this server, or to send it the
     /// missing entries.
-    pub(super) fn repeat_read_requests(&mut self, leader: NodeId) {
+    pub(crate) fn repeat_read_requests(&mut self, leader: NodeId) {
         if self.volatile.read_requests.unanswered.is_empty()
             && !self.leader.reads.wait_for_service()
         {
@@ -369,7 +366,7 @@ impl Raft {
     /// Fails the reads that have waited at least this long for their index, or for the leader to
     /// send the entries up to their index. A read whose index is committed on this server waits
     /// only for the service, so it does not fail.
-    pub(super) fn fail_read_requests(&mut self, least: Duration) {
+    pub(crate) fn fail_read_requests(&mut self, least: Duration) {
         let (now, commit_index) = (self.now, self.volatile.commit_index);
         let answers = &mut self.output.reads;
         let unanswered = &mut self.volatile.read_requests.unanswered;
@@ -385,7 +382,7 @@ impl Raft {
     }
 
     /// This server has become the leader, and determines the indexes that it has asked for.
-    pub(super) fn answer_own_read_requests(&mut self) {
+    pub(crate) fn answer_own_read_requests(&mut self) {
         for request in std::mem::take(&mut self.volatile.read_requests.unanswered) {
             self.on_read(request.id);
         }

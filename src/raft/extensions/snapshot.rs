@@ -3,15 +3,15 @@
 //! The core stores no bytes of a snapshot. A leader asks its driver to send a chunk. If the chunks
 //! arrive in order, the follower passes them to its own driver.
 
-use super::bugs::bug;
-use super::core::Raft;
-use super::errand::{Cargo, Errand};
-use super::link::{Freshness, Link};
-use super::message::{InstallSnapshot, InstallSnapshotReply, Message};
-use super::progress::{Mode, Progress};
-use super::ready::{Outgoing, Promise, ReceivedChunk, SnapshotSource, SnapshotWrite};
-use super::types::{EntryId, Index, Role, SnapshotMeta};
 use crate::pacing::pace::SMALLEST_PIECE;
+use crate::raft::bugs::{self, bug};
+use crate::raft::catch_up::errand::{Cargo, Errand};
+use crate::raft::catch_up::link::{Freshness, Link};
+use crate::raft::core::Raft;
+use crate::raft::message::{InstallSnapshot, InstallSnapshotReply, Message};
+use crate::raft::progress::{Mode, Progress};
+use crate::raft::ready::{Outgoing, Promise, ReceivedChunk, SnapshotSource, SnapshotWrite};
+use crate::raft::types::{EntryId, Index, Role, SnapshotMeta};
 use labrpc::settings;
 use labrpc::{Event, NodeId};
 
@@ -19,7 +19,7 @@ use labrpc::{Event, NodeId};
 /// follower sends no reply for this long, the leader stops keeping entries for the follower. If the
 /// follower acknowledges no chunk for this long, the leader starts again with a newer snapshot, if
 /// there is one.
-pub(super) const MAX_UNANSWERED: u32 = 20;
+pub(crate) const MAX_UNANSWERED: u32 = 20;
 
 /// The size of a repeated chunk. If the first copy is only slow, the repetition wastes almost
 /// nothing. If that copy is lost, the reply to the repetition continues the transfer.
@@ -41,27 +41,19 @@ impl Raft {
     // --- snapshots of this server's service
 
     /// The service has a snapshot of its state at `index`, which replaces the log up to there (§7).
-    pub(super) fn on_compact(&mut self, index: Index) {
+    pub(crate) fn on_compact(&mut self, index: Index) {
         // A snapshot that was installed meanwhile may cover more. Then this one is ignored.
         let installed = self.persistent.snapshot.last;
-        let last = if index > installed.index {
-            self.persistent.log.id_at(index)
-        } else if bug!(self, OlderLocalSnapshotWins) {
-            Some(installed)
-        } else {
-            None
-        };
+        let last = if index > installed.index { self.persistent.log.id_at(index) } else { None };
+        bug!(self, OlderLocalSnapshotWins => let last = bugs::accept_older_snapshot(self, index));
         let Some(last) = last.filter(|_| index <= self.volatile.last_delivered) else { return };
         // A snapshot must name the members of the cluster. A new server does not know them before
         // the first membership in its log.
         if self.volatile.memberships.at(index).voters.is_empty() {
             return;
         }
-        let membership = if bug!(self, MembershipNotInSnapshot) {
-            self.persistent.snapshot.membership.clone()
-        } else {
-            self.volatile.memberships.at(last.index).clone()
-        };
+        let membership = self.volatile.memberships.at(last.index).clone();
+        bug!(self, MembershipNotInSnapshot => let membership = bugs::previous_membership(self));
         self.output.emit(Event::Compacted { index: last.index, term: last.term });
         self.set_snapshot(SnapshotMeta { last, membership }, SnapshotSource::Service(index));
     }
@@ -73,24 +65,21 @@ impl Raft {
     }
 
     /// Removes the entries that the durable snapshot covers, unless a follower still needs them.
-    pub(super) fn compact_log(&mut self) {
+    pub(crate) fn compact_log(&mut self) {
         let (log, kept_after) = (&self.persistent.log, self.kept_in_memory_after());
         let covered = self.persistent.durable_snapshot.last.index;
         let retained_after = log.before_last_bytes(self.config.retained_bytes);
         let index = kept_after.map_or(covered, |kept| kept.min(covered)).min(retained_after);
         if let Some(last) = self.persistent.log.id_at(index) {
             self.archive_up_to(index);
-            self.persistent.log.compact(if bug!(self, BoundaryTermWrong) {
-                EntryId { index, ..EntryId::ZERO }
-            } else {
-                last
-            });
+            bug!(self, BoundaryTermWrong => let last = EntryId { index, ..EntryId::ZERO });
+            self.persistent.log.compact(last);
         }
     }
 
     /// Stops keeping entries for a follower that received a snapshot, if the follower now has
     /// everything that the latest snapshot covers.
-    pub(super) fn stop_keeping_entries(&mut self, peer: NodeId) {
+    pub(crate) fn stop_keeping_entries(&mut self, peer: NodeId) {
         let covered = self.persistent.durable_snapshot.last.index;
         let Some(progress) = self.leader.progress.get_mut(&peer) else { return };
         if progress.is_trailing && progress.match_index >= covered {
@@ -100,28 +89,26 @@ impl Raft {
     }
 
     /// The snapshots that this leader is sending to followers.
-    pub(super) fn snapshots_in_transfer(&self) -> impl Iterator<Item = EntryId> + '_ {
+    pub(crate) fn snapshots_in_transfer(&self) -> impl Iterator<Item = EntryId> + '_ {
         let leads = self.volatile.role == Role::Leader;
         self.leader.progress.values().filter(move |_| leads).filter_map(Progress::pending_snapshot)
     }
 
     // --- the leader
 
-    pub(super) fn max_unanswered(&self) -> u32 {
+    pub(crate) fn max_unanswered(&self) -> u32 {
         settings::SNAPSHOT_PATIENCE.limit(&self.tuning, MAX_UNANSWERED)
     }
 
     /// Whether the entry at `next_index` is compacted, so that a follower needs a snapshot instead.
-    pub(super) fn needs_snapshot(&self, next_index: Index) -> bool {
+    pub(crate) fn needs_snapshot(&self, next_index: Index) -> bool {
         next_index <= self.persistent.log.last_compacted().index
     }
 
     /// Starts to send the latest durable snapshot to a follower.
-    pub(super) fn start_snapshot(&mut self, peer: NodeId) {
+    pub(crate) fn start_snapshot(&mut self, peer: NodeId) {
         let log = &self.persistent.log;
-        if bug!(self, SnapshotNeverSentWhenIdle) && log.last() == log.last_compacted() {
-            return;
-        }
+        bug!(self, SnapshotNeverSentWhenIdle => if log.last() == log.last_compacted() { return });
         let snapshot = self.persistent.durable_snapshot.clone();
         if snapshot.last.index < log.last_compacted().index {
             // This leader has installed a snapshot itself, which is not durable yet.
@@ -131,7 +118,8 @@ impl Raft {
         let lag = self.lag_bytes(snapshot.last.index);
         let link = self.link(peer);
         link.restart(lag);
-        (link.freshness, link.segment) = (Freshness::Undecided, None);
+        link.freshness = Freshness::Undecided;
+        link.segment = None;
         let progress = self.leader.progress.get_mut(&peer).expect("the follower is known");
         progress.mode = Mode::Snapshot { snapshot, offset: 0, unanswered: 0 };
         progress.is_trailing = true;
@@ -163,7 +151,7 @@ impl Raft {
     }
 
     /// With a heartbeat: repeats the start of the last chunk, if its reply is overdue.
-    pub(super) fn repeat_chunk(&mut self, peer: NodeId) {
+    pub(crate) fn repeat_chunk(&mut self, peer: NodeId) {
         let (now, heartbeat, at_first) = (self.now, self.config.heartbeat, self.max_unanswered());
         let link = self.link(peer);
         // Each round of reads sends heartbeats too. Their chunks would fill the link, and they
@@ -186,7 +174,7 @@ impl Raft {
         }
     }
 
-    pub(super) fn on_install_snapshot_reply(&mut self, from: NodeId, reply: &InstallSnapshotReply) {
+    pub(crate) fn on_install_snapshot_reply(&mut self, from: NodeId, reply: &InstallSnapshotReply) {
         if self.volatile.role != Role::Leader || reply.term != self.term() {
             return;
         }
@@ -209,11 +197,8 @@ impl Raft {
             self.on_accepted(from, index);
         } else if reply.offset == *offset {
             // Replies with another offset are ignored: they acknowledge an earlier chunk.
-            *offset = if bug!(self, FollowerOffsetIgnored) {
-                *offset + self.config.chunk
-            } else {
-                reply.next
-            };
+            *offset = reply.next;
+            bug!(self, FollowerOffsetIgnored => *offset = reply.offset + self.config.chunk);
             self.continue_snapshot(from, reply);
         }
     }
@@ -234,7 +219,7 @@ impl Raft {
 
     /// A new snapshot is durable. The transfers that wait for it turn to it before the log is
     /// compacted, so their old entries need not be archived.
-    pub(super) fn renew_waiting_transfers(&mut self) {
+    pub(crate) fn renew_waiting_transfers(&mut self) {
         let waits = |(peer, link): (&NodeId, &Link)| {
             let mode = &self.leader.progress.get(peer)?.mode;
             let Mode::Snapshot { snapshot, offset, .. } = mode else { return None };
@@ -284,7 +269,7 @@ impl Raft {
     // --- the follower
 
     /// Figure 13, InstallSnapshot, receiver: rules 1 to 4. `install` has the others.
-    pub(super) fn on_install_snapshot(&mut self, from: NodeId, request: InstallSnapshot) {
+    pub(crate) fn on_install_snapshot(&mut self, from: NodeId, request: InstallSnapshot) {
         let (last, offset) = (request.snapshot.last, request.offset);
         let reply =
             |term, next, done| InstallSnapshotReply { term, snapshot: last, offset, next, done };
@@ -327,12 +312,9 @@ impl Raft {
     /// Sends a reply. With `done`, the reply waits until everything that the snapshot covers is
     /// durable.
     fn reply_to_install(&mut self, to: NodeId, reply: InstallSnapshotReply) {
-        let entries = if reply.done && !bug!(self, InstallAckedFromMemory) {
-            reply.snapshot.index
-        } else {
-            Index(0)
-        };
+        let entries = if reply.done { reply.snapshot.index } else { Index(0) };
         let promise = Promise { entries, ..self.promise_term() };
+        bug!(self, InstallAckedFromMemory => let promise = self.promise_term());
         self.outbox.send_after(promise, to, Message::InstallSnapshotReply(reply));
     }
 
@@ -352,11 +334,7 @@ impl Raft {
         self.output.emit(Event::Installed { index, term, kept_suffix: keeps_suffix });
         self.volatile.commit_index = self.volatile.commit_index.max(index);
         self.volatile.pending_restore = Some(meta.clone());
-        let meta = if bug!(self, InstallKeepsMembership) {
-            SnapshotMeta { membership: self.membership().clone(), ..meta }
-        } else {
-            meta
-        };
+        bug!(self, InstallKeepsMembership => let meta = bugs::keep_own_membership(self, meta));
         self.set_snapshot(meta, SnapshotSource::Leader(last));
     }
 }

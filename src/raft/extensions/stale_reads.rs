@@ -15,9 +15,9 @@
 //! * the time for which a deposed leader still sends heartbeats. Check quorum limits that time to
 //!   two election timeouts.
 
-use super::bugs::bug;
-use super::core::Raft;
-use super::types::{Index, Term};
+use crate::raft::bugs::bug;
+use crate::raft::core::Raft;
+use crate::raft::types::{Index, Term};
 use labrpc::Time;
 
 /// The commit index of a leader, and when this server learned of it.
@@ -31,16 +31,13 @@ pub struct KnownCommit {
 
 impl Raft {
     /// A follower learns the commit index of its leader from an AppendEntries.
-    pub(super) fn learn_leader_commit(&mut self, index: Index) {
+    pub(crate) fn learn_leader_commit(&mut self, index: Index) {
         // A late message has an old commit index. During the transfer of a snapshot, it is 0.
-        if index >= self.volatile.commit_index.max(Index(1)) {
-            let index = if bug!(self.tuning, pairs::AGE_FROM_OWN_COMMIT_INDEX) {
-                self.volatile.commit_index
-            } else {
-                index
-            };
-            self.learn_commit_index(index, self.now);
+        if index < self.volatile.commit_index.max(Index(1)) {
+            return;
         }
+        bug!(self.tuning, pairs::AGE_FROM_OWN_COMMIT_INDEX => let index = self.view().commit);
+        self.learn_commit_index(index, self.now);
     }
 
     /// This server learns that the commit index of the current leader was `index` at the time
@@ -48,14 +45,14 @@ impl Raft {
     ///
     /// If the service has not reached an earlier commit index yet, this server ignores the new one.
     /// Otherwise a service that is always a little behind would never reach the latest one.
-    pub(super) fn learn_commit_index(&mut self, index: Index, learned: Time) {
+    pub(crate) fn learn_commit_index(&mut self, index: Index, learned: Time) {
         let commit = KnownCommit { term: self.term(), index, learned };
         self.volatile.unapplied_commit.get_or_insert(commit);
         self.update_current_at();
     }
 
     /// Checks whether the service has reached the commit index that it lacked.
-    pub(super) fn update_current_at(&mut self) {
+    pub(crate) fn update_current_at(&mut self) {
         let applied = self.persistent.log.id_at(self.volatile.last_applied);
         let is_applied = |commit: &mut KnownCommit| {
             applied.is_some_and(|last| last.index >= commit.index && last.term >= commit.term)

@@ -1,17 +1,18 @@
-//! The adapter between this Raft and the laboratory: it starts servers, and interprets their disks
-//! and messages.
+//! Plugs this Raft into the simulator. The protocol itself does not depend on this module.
 //!
-//! The protocol does not depend on the laboratory.
+//! Start with this file, which boots servers and decodes their messages for the simulator.
+//! `disk_decoder.rs` then shows how the simulator's checks read a server's disk without relying on
+//! the storage code under test.
 
 pub mod disk_decoder;
 
 use super::bugs::Bug;
 use super::config::Config;
+use super::driver::node::{Delivery, DriverOptions, Node};
 use super::message::{
     AppendEntriesReply, AppendOutcome, InstallSnapshotReply, Message, PreVote, PreVoteReply,
     ReadIndex, ReadIndexReply, RequestVote, RequestVoteReply, TimeoutNow, kind,
 };
-use super::node::{Delivery, DriverOptions, Node};
 use super::storage;
 use super::types::{Entry, EntryId, Index, Payload, Saved, Term};
 use crate::handlers::handler;
@@ -119,17 +120,20 @@ impl SystemUnderTest for ShardlabRaft {
 
     fn handlers(&self) -> Vec<(Kind, Option<String>)> {
         vec![
-            (kind::PRE_VOTE, handler!("raft/pre_vote.rs", on_pre_vote)),
-            (kind::PRE_VOTE_REPLY, handler!("raft/pre_vote.rs", on_pre_vote_reply)),
+            (kind::PRE_VOTE, handler!("raft/extensions/pre_vote.rs", on_pre_vote)),
+            (kind::PRE_VOTE_REPLY, handler!("raft/extensions/pre_vote.rs", on_pre_vote_reply)),
             (kind::VOTE, handler!("raft/election.rs", on_request_vote)),
             (kind::VOTE_REPLY, handler!("raft/election.rs", on_request_vote_reply)),
             (kind::APPEND, handler!("raft/replication.rs", on_append_entries)),
             (kind::APPEND_REPLY, handler!("raft/replication.rs", on_append_entries_reply)),
-            (kind::INSTALL, handler!("raft/snapshot.rs", on_install_snapshot)),
-            (kind::INSTALL_REPLY, handler!("raft/snapshot.rs", on_install_snapshot_reply)),
-            (kind::TIMEOUT_NOW, handler!("raft/transfer.rs", on_timeout_now)),
-            (kind::READ_INDEX, handler!("raft/reads.rs", on_read_index)),
-            (kind::READ_INDEX_REPLY, handler!("raft/reads.rs", on_read_index_reply)),
+            (kind::INSTALL, handler!("raft/extensions/snapshot.rs", on_install_snapshot)),
+            (
+                kind::INSTALL_REPLY,
+                handler!("raft/extensions/snapshot.rs", on_install_snapshot_reply),
+            ),
+            (kind::TIMEOUT_NOW, handler!("raft/extensions/transfer.rs", on_timeout_now)),
+            (kind::READ_INDEX, handler!("raft/extensions/reads.rs", on_read_index)),
+            (kind::READ_INDEX_REPLY, handler!("raft/extensions/reads.rs", on_read_index_reply)),
         ]
     }
 

@@ -1,8 +1,15 @@
-//! The format of Raft's log on disk: which records a write consists of, and how a server recovers
-//! its state from the records.
+//! How a server stores its log and snapshots on disk.
 //!
-//! This module is pure. `docs/reference/disk-format.md` describes the records byte by byte. The
-//! laboratory decodes the records with its own code, and compares the results.
+//! 1. This file turns each write into log records, and rebuilds the persistent state from those
+//!    records. It does no I/O.
+//! 2. `recovery.rs` reads the log when a server starts.
+//! 3. `snapshot_store.rs` holds the contents of snapshots.
+//!
+//! See `docs/reference/disk-format.md` for the byte layout. The simulator checks this code by
+//! decoding the same records with an independent decoder and comparing the results.
+
+pub(super) mod recovery;
+pub(super) mod snapshot_store;
 
 use super::ready::Write;
 use super::types::{Entry, EntryId, HardState, Index, Saved, SnapshotMeta};

@@ -1,20 +1,20 @@
 //! The first half of a start: a server reads its log. It sends and receives nothing yet.
 
-use super::bugs::Bug;
-use super::config::Config;
-use super::node::{BootError, DriverOptions};
-use super::ready::{SnapshotSource, SnapshotWrite, Write};
-use super::storage::{self, Record};
-use super::types::{Entry, EntryId, HardState, Membership, Payload, Saved, SnapshotMeta};
+use crate::raft::bugs::Bug;
+use crate::raft::config::Config;
+use crate::raft::driver::node::{BootError, DriverOptions};
+use crate::raft::ready::{SnapshotSource, SnapshotWrite, Write};
+use crate::raft::storage::{self, Record};
+use crate::raft::types::{Entry, EntryId, HardState, Membership, Payload, Saved, SnapshotMeta};
 use labrpc::persister::{Persister, Snapshots};
 use labrpc::{DiskError, Env};
 
-/// A server that has read its log, for [`super::Node::start_with`].
+/// A server that has read its log, for [`crate::raft::Node::start_with`].
 pub struct Recovery {
-    pub(super) config: Config,
-    pub(super) options: DriverOptions,
-    pub(super) persister: Persister,
-    pub(super) saved: Saved,
+    pub(crate) config: Config,
+    pub(crate) options: DriverOptions,
+    pub(crate) persister: Persister,
+    pub(crate) saved: Saved,
 }
 
 impl Recovery {

@@ -3,13 +3,12 @@
 //! [`WholeSnapshots`] is what the paper and the course assume: a snapshot is a byte string in
 //! memory. A service whose state is too large for that brings its own [`SnapshotStore`].
 
-use super::bugs::bug;
-use super::config::Config;
-use super::message::Message;
-use super::ready::{ReceivedChunk, SnapshotSource, SnapshotWrite};
-use super::storage;
-use super::types::Term;
-use super::types::{EntryId, Index};
+use crate::raft::bugs::bug;
+use crate::raft::config::Config;
+use crate::raft::message::Message;
+use crate::raft::ready::{ReceivedChunk, SnapshotSource, SnapshotWrite};
+use crate::raft::storage;
+use crate::raft::types::{EntryId, Index, Term};
 use bytes::Bytes;
 use futures::future::{self, BoxFuture};
 use labrpc::DiskError;
@@ -21,7 +20,7 @@ use std::collections::BTreeMap;
 /// Keeps the content of a server's snapshots, each under the id of its last entry. No method may
 /// block.
 pub trait SnapshotStore: Send {
-    /// The service has called [`super::Node::snapshot`] with this content.
+    /// The service has called [`crate::raft::Node::snapshot`] with this content.
     fn offer(&mut self, index: Index, content: Bytes);
 
     /// Takes a chunk from the leader. If the store returns a future, the driver lets the next chunk
@@ -35,14 +34,14 @@ pub trait SnapshotStore: Send {
     /// The core needs no snapshot before this one any more.
     fn release_before(&mut self, _last: EntryId) {}
 
-    /// Whether the disk has room for this many more bytes of log. The driver then writes them.
+    /// Whether the disk has space for this many more bytes of log. The driver then writes them.
     /// The disk may not show the `unwritten` bytes yet, which it has taken before.
     #[doc(hidden)]
     fn takes_entries(&mut self, _bytes: u64, _unwritten: u64) -> bool {
         true
     }
 
-    /// Whether the disk has room for a leader's snapshot up to the end of this chunk.
+    /// Whether the disk has space for a leader's snapshot up to the end of this chunk.
     #[doc(hidden)]
     fn takes_chunk(&mut self, _offset: u64, _bytes: u64, _is_last: bool) -> bool {
         true
@@ -57,13 +56,13 @@ pub trait SnapshotStore: Send {
     ) -> BoxFuture<'static, (Bytes, bool)>;
 
     /// The service must restore this snapshot. Returns the content of its
-    /// [`super::Delivery::Snapshot`].
+    /// [`crate::raft::Delivery::Snapshot`].
     fn deliver(&mut self, last: EntryId) -> Bytes;
 }
 
 /// Makes a write durable. The order matters: first the snapshot, then the records that compact the
 /// log (§7). The old snapshot is deleted last.
-pub(super) async fn store(
+pub(crate) async fn store(
     mut persister: Box<Persister>,
     snapshot: Option<PersistSteps>,
     records: Records,
@@ -90,11 +89,11 @@ pub(super) async fn store(
 
 /// The bytes of the write in progress, and of the leader's entries that wait for the next one.
 #[derive(Default)]
-pub(super) struct Backlog(pub u64);
+pub(crate) struct Backlog(pub u64);
 
 impl Backlog {
-    /// The term of a leader's message of this size, if the disk has no room for its content.
-    pub fn lacks_room(
+    /// The term of a leader's message of this size, if the disk has no space for its content.
+    pub fn lacks_space(
         &mut self,
         store: &mut dyn SnapshotStore,
         message: &Message,
@@ -123,7 +122,7 @@ pub struct PersistSteps {
 }
 
 /// Keeps each snapshot in memory, and the latest also in a file.
-pub(super) struct WholeSnapshots {
+pub(crate) struct WholeSnapshots {
     /// Only a planted bug reads these settings.
     config: Config,
     files: Snapshots,
@@ -140,8 +139,14 @@ pub(super) struct WholeSnapshots {
 impl WholeSnapshots {
     /// `contents` has the snapshot on the disk, if there is one.
     pub fn new(config: Config, files: Snapshots, contents: BTreeMap<EntryId, Bytes>) -> Self {
-        let (offered, staged, received) = Default::default();
-        WholeSnapshots { config, files, contents, offered, staged, received }
+        WholeSnapshots {
+            config,
+            files,
+            contents,
+            offered: BTreeMap::new(),
+            staged: Vec::new(),
+            received: BTreeMap::new(),
+        }
     }
 }
 
@@ -151,11 +156,9 @@ impl SnapshotStore for WholeSnapshots {
     }
 
     fn receive(&mut self, chunk: ReceivedChunk) -> Option<BoxFuture<'static, ()>> {
-        self.staged.truncate(if bug!(self, RestartKeepsChunks) {
-            usize::MAX
-        } else {
-            chunk.offset as usize
-        });
+        let keep = chunk.offset as usize;
+        bug!(self, RestartKeepsChunks => let keep = usize::MAX);
+        self.staged.truncate(keep);
         self.staged.extend_from_slice(&chunk.data);
         if chunk.done {
             self.received.insert(chunk.snapshot, std::mem::take(&mut self.staged).into());
