@@ -1,6 +1,6 @@
 //! Checks that the upgrade page names each type and module of which a release has lost a path.
 
-const PAGE: &str = "docs/how-to/upgrade.md";
+const PAGE: &str = "docs/how-to/upgrade-early-releases.md";
 const LIST: &str = "tests/compat/220e376/program/lost.txt";
 
 /// The module and the name of the item to which a key of the list belongs.
