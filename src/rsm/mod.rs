@@ -1,26 +1,31 @@
 //! The replicated state machine: the part that every service on Raft shares.
 //!
-//! A service implements [`StateMachine`], which is pure. This module executes the service's
-//! commands in the same order on every server, and replies to the clients. It executes a command of
-//! a session only once, even if the client sends the command again.
+//! A service implements [`StateMachine`], which is deterministic and does no I/O. This module
+//! executes the service's commands in the same order on every server and replies to the clients. It
+//! also detects duplicates, so a command is executed only once even if its client retries. See
+//! [`crate::kvraft`] for a walk through one Put and its retry.
 //!
-//! Read the files in this order:
+//! # Reading order
 //!
-//! * `machine`: [`StateMachine`], the interface of a service;
-//! * `writes`: how the key/value stores gain commands, although their public types cannot;
-//! * `sessions`: [`Sessions`], duplicate detection (§8, thesis 6.3);
-//! * `replica`: [`Replica`], a state machine with its sessions, driven by the log;
-//! * `message`: requests and responses between clients and servers;
-//! * `pending_replies`: the requests that wait for a command, so that all retries share one log
-//!   entry;
-//! * `server`: the driver between a replica, its [`crate::raft::Node`] and its clients;
-//! * `storage`: the checkpoints of a server, which are Raft's snapshots;
-//! * `download`: reads a checkpoint from a server, for a backup or a repair;
-//! * `reconciler`: [`Reconciler`], background work of the leader;
-//! * `clerk`: the client, which finds the leader and retries;
-//! * `servers`: [`SharedServers`], the shared list of a service's addresses.
+//! | file | what it does | start at |
+//! |---|---|---|
+//! | `machine.rs` | defines the interface of a service | [`StateMachine::apply`] |
+//! | `message.rs` | defines what clients and servers exchange | [`Request`] |
+//! | `clerk.rs` | numbers commands, finds the leader and retries | [`ServiceClerk::command`] |
+//! | `sessions.rs` | detects duplicates (§8, thesis 6.3) | [`Sessions::check`] |
+//! | `replica.rs` | applies log entries and builds snapshots | `Replica::apply_once` |
+//! | `server.rs` | connects a replica to Raft and to clients | `Driver::accept_requests` |
 //!
-//! Only `server`, `storage`, `download`, `servers`, `reconciler`, `clerk` and the laboratory's
+//! The remaining files can wait until you need them:
+//!
+//! * `pending_replies.rs` lets retries wait for the log entry that is already in progress.
+//! * `storage/` manages a server's checkpoints, which serve as Raft's snapshots.
+//! * `download.rs` reads a checkpoint from a server, for a backup or a repair.
+//! * `reconciler.rs` defines [`Reconciler`], the interface for a leader's background work.
+//! * `servers.rs` defines [`SharedServers`], the list of a service's addresses.
+//! * `writes.rs` lets the key/value stores add commands without changing their public types.
+//!
+//! Only `server`, `storage`, `download`, `servers`, `reconciler`, `clerk` and the simulator's
 //! adapter `lab` do I/O or hold locks. The other files are pure.
 
 pub(crate) mod bugs;

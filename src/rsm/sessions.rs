@@ -1,14 +1,18 @@
-//! Client sessions: a command that is logged twice is executed once (§8, thesis 6.3).
+//! Duplicate detection: a command that is logged twice is executed once (§8, thesis 6.3).
 //!
-//! A client that gets no reply sends its command again, possibly to a new leader. Only the
-//! replicated state can tell whether the command was already executed. Therefore the replicated
-//! state, with its snapshots, includes each client's last operation and its reply.
+//! A client that gets no reply sends its command again, possibly to a new leader, so every server
+//! must be able to tell whether the command was already executed. For this purpose, the replicated
+//! state and its snapshots include a *session* for each client, with the sequence number and the
+//! reply of its last command. One command per session is enough, because a client runs its
+//! operations one at a time. [`Sessions::check`] recognizes a retry, and [`Sessions::record`] saves
+//! the reply to a new command.
 //!
-//! A client runs its operations sequentially, so one operation per session is enough. Sessions are
-//! registered through the log, and the session id is the index of the registering entry. Ids
-//! therefore increase and are never reused. When the table is full, the session with the smallest
-//! id is evicted, and its id becomes the watermark. Commands of evicted sessions are never
-//! executed, because the state can no longer tell whether they are duplicates.
+//! Sessions are registered through the log, and a session's id is the index of the entry that
+//! registered it, so ids increase and are never reused. When the table is full, the session with
+//! the smallest id is evicted, and its id becomes the *watermark*. Commands of evicted sessions are
+//! never executed, because the server can no longer tell whether they are duplicates.
+
+mod bugs;
 
 use super::bugs::bug;
 use super::config::ServiceConfig;
@@ -35,11 +39,11 @@ impl fmt::Debug for SessionId {
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 struct Session<R> {
-    /// The serial number of the last operation; 0 before the first one.
+    /// The sequence number of the last operation, or 0 before the first one.
     seq: u64,
     /// The log index at which the last operation was executed, and its reply.
     last: Option<(Index, R)>,
-    /// Its part of [`Sessions::digest`].
+    /// This session's contribution to [`Sessions::digest`].
     #[serde(skip)]
     counted: u64,
 }
@@ -128,8 +132,45 @@ pub struct Sessions<R> {
 
 impl<R: Clone + Hash + Serialize + DeserializeOwned> Sessions<R> {
     pub fn new(config: ServiceConfig) -> Sessions<R> {
-        let (table, watermark, evicted) = (BTreeMap::new(), SessionId(0), Vec::new());
-        Sessions { config, table, watermark, sum: 0, evicted }
+        Sessions {
+            config,
+            table: BTreeMap::new(),
+            watermark: SessionId(0),
+            sum: 0,
+            evicted: Vec::new(),
+        }
+    }
+
+    /// Decides whether operation number `seq` of session `id`, which is logged at `index`, is new
+    /// or a duplicate.
+    #[allow(unused_variables, reason = "only a planted bug uses `index`")]
+    pub fn check(&self, index: Index, id: SessionId, seq: u64) -> DedupResult<R> {
+        let Some(session) = self.table.get(&id) else { return self.check_unknown(id) };
+        let result = match &session.last {
+            Some((at, reply)) if seq == session.seq => DedupResult::Duplicate(*at, reply.clone()),
+            _ if seq > session.seq => DedupResult::Fresh,
+            _ => DedupResult::Stale,
+        };
+        bug!(self, NoDedup => return DedupResult::Fresh);
+        bug!(self, DedupWindowTooSmall => return result.fresh_if_old(session, index));
+        bug!(self, RetryRefusedAsStale => return result.stale_if_duplicate());
+        result
+    }
+
+    /// Classifies a session that is not in the table.
+    fn check_unknown(&self, id: SessionId) -> DedupResult<R> {
+        let is_evicted = id <= self.watermark;
+        let result = if is_evicted { DedupResult::Expired } else { DedupResult::Unregistered };
+        bug!(self, EvictedSessionExecutes => return DedupResult::Fresh);
+        result
+    }
+
+    /// Records an operation that was executed at `index`, and its reply, in place of the previous
+    /// operation. Has no effect if the session was evicted.
+    pub fn record(&mut self, index: Index, id: SessionId, seq: u64, reply: R) {
+        if self.table.contains_key(&id) {
+            self.put(id, Session { seq, last: Some((index, reply)), counted: 0 });
+        }
     }
 
     pub fn len(&self) -> usize {
@@ -175,38 +216,6 @@ impl<R: Clone + Hash + Serialize + DeserializeOwned> Sessions<R> {
         }
     }
 
-    /// Decides whether the operation of a log entry at `index` is new. Changes nothing.
-    #[allow(unused_variables, reason = "only a planted bug uses `index`")]
-    pub fn check(&self, index: Index, id: SessionId, seq: u64) -> DedupResult<R> {
-        let Some(session) = self.table.get(&id) else {
-            return if bug!(self, EvictedSessionExecutes) {
-                DedupResult::Fresh
-            } else if id <= self.watermark {
-                DedupResult::Expired
-            } else {
-                DedupResult::Unregistered
-            };
-        };
-        match &session.last {
-            _ if bug!(self, NoDedup) => DedupResult::Fresh,
-            Some((at, _)) if bug!(self, DedupWindowTooSmall) && index.0 > at.0 + 10 => {
-                DedupResult::Fresh
-            }
-            Some(_) if bug!(self, RetryRefusedAsStale) && session.seq == seq => DedupResult::Stale,
-            Some((at, reply)) if session.seq == seq => DedupResult::Duplicate(*at, reply.clone()),
-            _ if seq > session.seq => DedupResult::Fresh,
-            _ => DedupResult::Stale,
-        }
-    }
-
-    /// Records an operation that was executed at `index`, and its reply, in place of the previous
-    /// operation. Has no effect if the session was evicted.
-    pub fn record(&mut self, index: Index, id: SessionId, seq: u64, reply: R) {
-        if self.table.contains_key(&id) {
-            self.put(id, Session { seq, last: Some((index, reply)), counted: 0 });
-        }
-    }
-
     /// A digest that is equal for equal sessions.
     pub fn digest(&self) -> u64 {
         digest::mix(self.sum, self.watermark.0)
@@ -216,11 +225,7 @@ impl<R: Clone + Hash + Serialize + DeserializeOwned> Sessions<R> {
     pub fn save(&self, bytes: &mut Vec<u8>) {
         codec::put(bytes, &(self.watermark, self.table.len() as u64));
         for (id, session) in &self.table {
-            let session = if bug!(self, DedupNotInSnapshot) {
-                &Session { seq: 0, last: None, counted: 0 }
-            } else {
-                session
-            };
+            bug!(self, DedupNotInSnapshot => let session = &Session::<R>::blank());
             codec::put(bytes, &(id, session));
         }
     }
