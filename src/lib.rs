@@ -55,12 +55,12 @@ pub mod engine;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::bugs::{BugId, NamedBug};
-    pub use crate::kvraft::growth::adds_data;
-    pub use crate::kvraft::write::KvWrite;
+    pub use crate::kvraft::store::growth::adds_data;
+    pub use crate::kvraft::store::write::KvWrite;
     pub use crate::procedure::ProcedureError;
     pub use crate::rsm::writes::{AppliesWrites, LoggedWrite, WithWrites};
     pub use crate::shardkv::machine::ShardKvMachine;
-    pub use crate::shardkv::write::GroupWrite;
+    pub use crate::shardkv::store::write::GroupWrite;
     #[cfg(feature = "sim")]
     pub use crate::suites::operated::suites_with_operators;
 

@@ -1,9 +1,12 @@
 //! The client of the key/value store.
+//!
+//! This is a thin, typed wrapper around [`rsm::ServiceClerk`] in `rsm/clerk.rs`, which gives each
+//! command its sequence number, finds the leader and retries.
 
 use super::machine::KvMachine;
 use super::operation::{Expect, KvAnswer, KvCommand, KvQuery, KvReply};
 use super::server_config::KINDS;
-use super::write::{KvWrite, check_batch};
+use super::store::write::{KvWrite, check_batch};
 use crate::compat::commands::to_query;
 use crate::rsm::bugs::bug;
 use crate::rsm::{self, Consistency, Failure, ReplicaAnswer, RetryPolicy};
@@ -17,7 +20,7 @@ use labrpc::{Env, Index};
 /// # Errors
 /// Every operation can fail. The [`Failure`] tells whether the command may have been executed. No
 /// command is executed twice.
-pub struct Clerk(rsm::ServiceClerk<KvMachine>);
+pub struct Clerk(pub(super) rsm::ServiceClerk<KvMachine>);
 
 impl Clerk {
     /// The clerk registers a session before its first command.
@@ -34,6 +37,54 @@ impl Clerk {
 
     pub fn set_retry_policy(&mut self, retry_policy: RetryPolicy) {
         self.0.set_retry_policy(retry_policy);
+    }
+
+    /// Returns the value of a key, or `None` if the key is absent.
+    pub async fn get(&mut self, key: impl Into<Bytes>) -> Result<Option<Bytes>, Failure> {
+        match self.query(KvQuery::Get { key: key.into() }).await? {
+            (_, KvAnswer::Value { value, .. }) => Ok(value),
+            _ => Err(Failure::Unknown),
+        }
+    }
+
+    /// Sets the value of a key.
+    pub async fn put(
+        &mut self,
+        key: impl Into<Bytes>,
+        value: impl Into<Bytes>,
+    ) -> Result<KvReply, Failure> {
+        let command = KvCommand::Put { key: key.into(), value: value.into() };
+        let (_, reply) = self.command(command).await?;
+        Ok(reply)
+    }
+
+    /// Appends to the value of a key.
+    pub async fn append(
+        &mut self,
+        key: impl Into<Bytes>,
+        value: impl Into<Bytes>,
+    ) -> Result<KvReply, Failure> {
+        let command = KvCommand::Append { key: key.into(), value: value.into() };
+        let (_, reply) = self.command(command).await?;
+        Ok(reply)
+    }
+
+    pub async fn delete(&mut self, key: impl Into<Bytes>) -> Result<KvReply, Failure> {
+        let command = KvCommand::Delete { key: key.into() };
+        let (_, reply) = self.command(command).await?;
+        Ok(reply)
+    }
+
+    /// Compare-and-set: sets the value of a key if the key meets the condition.
+    pub async fn cas(
+        &mut self,
+        key: impl Into<Bytes>,
+        expect: Expect,
+        value: impl Into<Bytes>,
+    ) -> Result<KvReply, Failure> {
+        let command = KvCommand::Cas { key: key.into(), expect, value: value.into() };
+        let (_, reply) = self.command(command).await?;
+        Ok(reply)
     }
 
     /// Executes a command. Returns its log index and its reply.
@@ -63,14 +114,6 @@ impl Clerk {
         self.0.query_replica(query, consistency).await
     }
 
-    /// The value of a key; `None` if the key is absent.
-    pub async fn get(&mut self, key: impl Into<Bytes>) -> Result<Option<Bytes>, Failure> {
-        match self.query(KvQuery::Get { key: key.into() }).await? {
-            (_, KvAnswer::Value { value, .. }) => Ok(value),
-            _ => Err(Failure::Unknown),
-        }
-    }
-
     /// The first keys with this prefix, and their values: at most `limit` keys,
     /// [`MAX_SCAN`](super::MAX_SCAN) keys, and about [`MAX_SCAN_BYTES`](super::MAX_SCAN_BYTES)
     /// bytes.
@@ -82,12 +125,13 @@ impl Clerk {
     }
 
     /// Executes transactions in order, as one command, or as a query if they only read. Returns the
-    /// log index and the replies, which can be fewer: see [`KvReply::Batch`].
+    /// log index and the replies. There may be fewer replies than transactions, as
+    /// [`KvReply::Batch`] explains.
     pub async fn transact(&mut self, batch: Vec<Txn>) -> Result<(Index, Vec<TxnReply>), Failure> {
         self.run_batch(batch.into_iter().map(Transaction::from).collect()).await
     }
 
-    /// Like [`Clerk::transact`], for any operations.
+    /// Like [`Clerk::transact`], but takes transactions in their internal form.
     pub(super) async fn run_batch(
         &mut self,
         batch: Vec<Transaction>,
@@ -98,33 +142,15 @@ impl Clerk {
             let KvAnswer::Batch(replies) = answer else { return Err(Failure::Unknown) };
             return Ok((index, replies));
         }
-        let batch = if bug!(self.0, ConditionCheckedAtLeader) {
-            let (_, read) = self.query(KvQuery::Batch(to_query(batch.clone()))).await?;
-            let mut batch = batch;
-            if let (KvAnswer::Batch(replies), [txn]) = (read, &mut batch[..])
-                && let ([TxnReply::Committed(results)], [op]) = (&replies[..], &mut txn.ops[..])
-                && results[0].status == kvapi::OpStatus::Done
-            {
-                op.condition = kvapi::Precondition::Always;
-            }
-            batch
-        } else {
-            batch
-        };
-        if bug!(self.0, IncrRetriedAsNew)
-            && batch
-                .iter()
-                .flat_map(|txn| &txn.ops)
-                .any(|op| matches!(op.action, kvapi::internal::Action::Incr(_)))
-        {
-            let policy = self.0.config;
-            self.set_retry_policy(RetryPolicy { deadline: policy.attempt_timeout, ..policy });
-            let first_try = self.write(KvWrite::Batch(batch.clone())).await;
-            self.set_retry_policy(policy);
-            if let Ok((index, KvReply::Batch(replies))) = first_try {
-                return Ok((index, replies));
-            }
-        }
+        bug!(self.0, ConditionCheckedAtLeader => let batch = self.check_early(batch).await?);
+        bug!(self.0, IncrRetriedAsNew => return self.retry_incr_as_new(batch).await);
+        self.write_batch(batch).await
+    }
+
+    pub(super) async fn write_batch(
+        &mut self,
+        batch: Vec<Transaction>,
+    ) -> Result<(Index, Vec<TxnReply>), Failure> {
         match self.write(KvWrite::Batch(batch)).await? {
             (index, KvReply::Batch(replies)) => Ok((index, replies)),
             _ => Err(Failure::Unknown),
@@ -138,49 +164,11 @@ impl Clerk {
         prefix: Bytes,
         after: u64,
     ) -> Result<(Index, ChangePage), Failure> {
-        let after = if bug!(self.0, WatchGapAtLeaderChange) {
-            let leader = self.0.presumed_leader();
-            self.get(prefix.clone()).await?;
-            if self.0.presumed_leader() == leader { after } else { u64::MAX }
-        } else {
-            after
-        };
+        bug!(self.0, WatchGapAtLeaderChange => let after = self.skip_ahead(&prefix, after).await?);
         match self.query(KvQuery::Changes { prefix, after }).await? {
             (index, KvAnswer::Changes(page)) => Ok((index, page)),
             _ => Err(Failure::Unknown),
         }
-    }
-
-    /// Sets the value of a key.
-    pub async fn put(
-        &mut self,
-        key: impl Into<Bytes>,
-        value: impl Into<Bytes>,
-    ) -> Result<KvReply, Failure> {
-        Ok(self.command(KvCommand::Put { key: key.into(), value: value.into() }).await?.1)
-    }
-
-    /// Appends to the value of a key.
-    pub async fn append(
-        &mut self,
-        key: impl Into<Bytes>,
-        value: impl Into<Bytes>,
-    ) -> Result<KvReply, Failure> {
-        Ok(self.command(KvCommand::Append { key: key.into(), value: value.into() }).await?.1)
-    }
-
-    pub async fn delete(&mut self, key: impl Into<Bytes>) -> Result<KvReply, Failure> {
-        Ok(self.command(KvCommand::Delete { key: key.into() }).await?.1)
-    }
-
-    /// Compare-and-set: sets the value of a key if the key meets the condition.
-    pub async fn cas(
-        &mut self,
-        key: impl Into<Bytes>,
-        expect: Expect,
-        value: impl Into<Bytes>,
-    ) -> Result<KvReply, Failure> {
-        Ok(self.command(KvCommand::Cas { key: key.into(), expect, value: value.into() }).await?.1)
     }
 }
 

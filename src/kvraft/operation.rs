@@ -3,7 +3,7 @@
 //! An absent key has version 0. An existing key has a value and a version, which starts at 1 and
 //! increases by 1 with every write. If a deleted key is written again, its version is 1 again.
 
-use super::write::KvWrite;
+use super::store::write::KvWrite;
 use crate::rsm::machine::TooLarge;
 use crate::rsm::writes::LoggedWrite;
 use bytes::Bytes;
@@ -19,7 +19,7 @@ pub const MAX_SCAN: u64 = 1 << 10;
 /// A scan stops when its result has reached this size, in bytes.
 pub const MAX_SCAN_BYTES: usize = 4 << 20;
 
-/// A page of keys or of changes ends at this many items, or at this many bytes.
+/// Returns the number of items and the number of bytes at which a page of keys or changes ends.
 pub(crate) fn page_limits(tuning: &Tuning) -> (u64, usize) {
     (
         settings::PAGE_ITEMS.limit(tuning, MAX_SCAN),
@@ -30,7 +30,7 @@ pub(crate) fn page_limits(tuning: &Tuning) -> (u64, usize) {
 /// A write.
 #[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 pub enum KvCommand {
-    /// Sets the value. The key loses its flags and its time to live.
+    /// Sets the value. The key loses its flags and its TTL.
     Put {
         key: Bytes,
         value: Bytes,
@@ -55,7 +55,7 @@ pub enum KvCommand {
     Tick(ClockTick),
 }
 
-/// Stands for the key of a command without keys.
+/// The empty key that `key()` returns for a command without keys.
 pub(super) static NO_KEY: Bytes = Bytes::new();
 
 impl KvCommand {
@@ -84,9 +84,9 @@ impl KvCommand {
 /// The condition of a [`KvCommand::Cas`].
 #[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 pub enum Expect {
-    /// The key has this value; `None`: it is absent.
+    /// The key has this value. `None` requires the key to be absent.
     Value(Option<Bytes>),
-    /// The key has this version; 0: it is absent.
+    /// The key has this version. Version 0 requires the key to be absent.
     Version(u64),
     /// The key exists, with any value.
     Present,

@@ -1,7 +1,7 @@
 //! The configuration of a key/value server.
 
 use super::machine::{Kv, KvMachine};
-use super::ticker::Ticker;
+use super::store::ticker::Ticker;
 use crate::raft::{self, DriverOptions};
 use crate::rsm::server::parts::{Booting, boot_with_writes};
 use crate::rsm::{self, Bug, Kinds, Malformed, Replica, ServerConfig, ServerParts};

@@ -1,8 +1,9 @@
 //! The client of the sharded store: finds the group that owns a key, and follows the key when it
 //! moves.
 //!
-//! A command keeps its serial number on every try, in every group. It is executed at most once,
-//! because the sessions of a shard move with the shard.
+//! A command keeps its sequence number on every retry, even if the retry goes to another group.
+//! Because a shard's sessions move with it, the command is executed at most once.
+//! `Clerk::run_write` assigns the number, and `Clerk::request` is the retry loop.
 
 mod scan;
 
@@ -11,10 +12,10 @@ use super::machine::ShardKvMachine;
 use super::operation::{GroupAnswer, GroupQuery, GroupReply, GroupStatus};
 use super::server_config::KINDS;
 use super::shard::Executed;
-use super::write::GroupWrite;
+use super::store::write::GroupWrite;
 use crate::compat::commands::to_query;
 use crate::kvraft;
-use crate::kvraft::write::{KvWrite, check_batch, first_key};
+use crate::kvraft::store::write::{KvWrite, check_batch, first_key};
 use crate::rsm::clerk::{MAX_BACKOFF_FACTOR, lack_of_room};
 use crate::rsm::{
     self, Consistency, Failure, ReplicaAnswer, Request, Response, RetryPolicy, SessionId,
@@ -73,9 +74,9 @@ pub struct Clerk {
     /// See [`Clerk::avoid`].
     silent: Vec<NodeId>,
     session: Option<SessionId>,
-    /// Serial number of the last command, in any group.
+    /// The sequence number of the last command, in any group.
     seq: u64,
-    /// Whether a group has ever had no room for a command of this clerk.
+    /// Whether a group has ever refused a command from this clerk for lack of disk space.
     was_refused: bool,
 }
 
@@ -115,8 +116,8 @@ impl Clerk {
         self.groups.values_mut().for_each(|(_, clerk)| clerk.set_retry_policy(retry_policy));
     }
 
-    /// Lets requests for a leader begin at other servers than these, which seem to be down. If one
-    /// of them leads after all, that costs a redirection.
+    /// Tells the clerk that these servers seem to be down, so that it starts looking for a leader
+    /// elsewhere. If one of them is the leader after all, the only cost is a redirect.
     pub fn avoid(&mut self, silent: &[NodeId]) {
         self.master.avoid(silent);
         silent.clone_into(&mut self.silent);
@@ -144,6 +145,8 @@ impl Clerk {
 
     /// [`Clerk::command`] or [`Clerk::command_once`], for any operations.
     #[doc(hidden)]
+    /// Like [`Clerk::command`] or [`Clerk::command_once`], but takes a command in its internal
+    /// form.
     pub async fn run_write(
         &mut self,
         command: KvWrite,
@@ -200,7 +203,8 @@ impl Clerk {
 
     async fn register(&mut self, deadline: Time) -> Result<SessionId, Failure> {
         let session = self.master.register(deadline).await?;
-        (self.session, self.seq) = (Some(session), 0);
+        self.session = Some(session);
+        self.seq = 0;
         Ok(session)
     }
 
@@ -257,14 +261,14 @@ impl Clerk {
         }
     }
 
-    /// The value of a key; `None` if the key is absent.
+    /// Returns the value of a key, or `None` if the key is absent.
     pub async fn get(&mut self, key: impl Into<Bytes>) -> Result<Option<Bytes>, Failure> {
         Ok(self.read(key).await?.1)
     }
 
     /// Executes transactions on the keys of one shard in order, as one command, or as a query if
-    /// they only read. Returns the log position and the replies, which can be fewer: see
-    /// [`kvraft::KvReply::Batch`].
+    /// they only read. Returns the log position and the replies. There may be fewer replies than
+    /// transactions, as [`kvraft::KvReply::Batch`] explains.
     pub async fn transact(
         &mut self,
         batch: Vec<Txn>,
@@ -274,6 +278,7 @@ impl Clerk {
 
     /// Like [`Clerk::transact`], for any operations.
     #[doc(hidden)]
+    /// Like [`Clerk::transact`], but takes transactions in their internal form.
     pub async fn run_batch(
         &mut self,
         batch: Vec<Transaction>,
@@ -346,7 +351,9 @@ impl Clerk {
         key: impl Into<Bytes>,
         value: impl Into<Bytes>,
     ) -> Result<kvraft::KvReply, Failure> {
-        Ok(self.command(kvraft::KvCommand::Put { key: key.into(), value: value.into() }).await?.1)
+        let command = kvraft::KvCommand::Put { key: key.into(), value: value.into() };
+        let (_, reply) = self.command(command).await?;
+        Ok(reply)
     }
 
     /// Appends to the value of a key.
@@ -355,14 +362,15 @@ impl Clerk {
         key: impl Into<Bytes>,
         value: impl Into<Bytes>,
     ) -> Result<kvraft::KvReply, Failure> {
-        Ok(self
-            .command(kvraft::KvCommand::Append { key: key.into(), value: value.into() })
-            .await?
-            .1)
+        let command = kvraft::KvCommand::Append { key: key.into(), value: value.into() };
+        let (_, reply) = self.command(command).await?;
+        Ok(reply)
     }
 
     pub async fn delete(&mut self, key: impl Into<Bytes>) -> Result<kvraft::KvReply, Failure> {
-        Ok(self.command(kvraft::KvCommand::Delete { key: key.into() }).await?.1)
+        let command = kvraft::KvCommand::Delete { key: key.into() };
+        let (_, reply) = self.command(command).await?;
+        Ok(reply)
     }
 
     /// Compare-and-set: sets the value of a key if the key meets the condition.
@@ -372,10 +380,9 @@ impl Clerk {
         expect: kvraft::Expect,
         value: impl Into<Bytes>,
     ) -> Result<kvraft::KvReply, Failure> {
-        Ok(self
-            .command(kvraft::KvCommand::Cas { key: key.into(), expect, value: value.into() })
-            .await?
-            .1)
+        let command = kvraft::KvCommand::Cas { key: key.into(), expect, value: value.into() };
+        let (_, reply) = self.command(command).await?;
+        Ok(reply)
     }
 
     /// Sends a request to the owner of a shard, and to the next owner if the shard moves, until a
@@ -386,7 +393,8 @@ impl Clerk {
         request: &Request<GroupWrite, GroupQuery>,
         deadline: Time,
     ) -> Result<(GroupId, GroupResponse), Failure> {
-        // The caller of a scan cannot know how large a page is.
+        // A large page may finish arriving after the deadline, because the caller of a scan cannot
+        // know its size in advance.
         let end = match request {
             Request::Query(GroupQuery::Scan { .. } | GroupQuery::ScanAfter { .. }) => Time::NEVER,
             _ => deadline,
@@ -500,7 +508,8 @@ impl Clerk {
         let request = Request::Query(shardmaster::MasterQuery(None));
         match self.master.request(request, deadline).await? {
             Response::Read { answer, .. } if answer.is_valid() => {
-                (self.config, self.config_is_doubtful) = (Some(answer), false);
+                self.config = Some(answer);
+                self.config_is_doubtful = false;
                 Ok(())
             }
             _ => Err(Failure::Unavailable),

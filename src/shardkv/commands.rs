@@ -1,11 +1,12 @@
-//! Passes each command of the log to the part of the group that executes it.
+//! Dispatches each committed command. A client's command goes to `serving.rs`, and the steps of a
+//! migration go to `handoff.rs`. [`GroupWrite`] is the internal form of [`super::GroupCommand`].
 
-use super::ShardKv;
+use super::bugs::bug;
+use super::machine::ShardKv;
+use super::operation::GroupReply;
+use super::store::write::GroupWrite;
 use crate::rsm::sessions::{ApplyOutcome, SessionId};
 use crate::rsm::writes::AppliesWrites;
-use crate::shardkv::bugs::bug;
-use crate::shardkv::operation::GroupReply;
-use crate::shardkv::write::GroupWrite;
 use labrpc::Index;
 
 impl AppliesWrites for ShardKv {
@@ -36,15 +37,12 @@ impl AppliesWrites for ShardKv {
         by: (SessionId, u64),
         command: &GroupWrite,
     ) -> ApplyOutcome<GroupReply> {
-        match command.of_client() {
-            Some((command, token)) => self.execute(
-                index,
-                by,
-                (command, if bug!(self, TokenIgnored) { None } else { token }),
-            ),
+        let Some((command, token)) = command.of_client() else {
             // Clients must not send the group's own commands.
-            None => ApplyOutcome::Refused(GroupReply::Changed(false)),
-        }
+            return ApplyOutcome::Refused(GroupReply::Changed(false));
+        };
+        bug!(self, TokenIgnored => let token = None);
+        self.execute(index, by, command, token)
     }
 
     fn cached_outcome(
@@ -58,11 +56,12 @@ impl AppliesWrites for ShardKv {
         };
         let shard = self.shard_of(command.key());
         match self.refusal(shard) {
-            None => Some(
-                self.owned.rows().get(&shard)?.cached_reply(session, seq)?.map(GroupReply::Done),
-            ),
-            // An optimization: it keeps most commands for other groups out of the log. `execute`
-            // rejects the rest.
+            None => {
+                let outcome = self.owned.rows().get(&shard)?.cached_reply(session, seq)?;
+                Some(outcome.map(GroupReply::Done))
+            }
+            // Refusing here is only an optimization that keeps most misdirected commands out of the
+            // log. `execute` rejects the rest.
             Some(refusal) if is_leader && !bug!(self, WriteRevivesDeletedShard) => {
                 Some(ApplyOutcome::Refused(refusal))
             }

@@ -6,10 +6,17 @@
 //!
 //! The replicated state determines all of this work. A task exists as long as the state requires
 //! it, so a new leader continues the work of the previous one, even after a restart from a
-//! snapshot.
+//! snapshot. Start reading at `Migration::required_tasks`, which derives the tasks from the state,
+//! and at `Migration::start`, which runs one of them.
+//!
+//! The requests themselves are in `migration/`: `poller.rs` talks to the controller, and
+//! `source.rs` to a shard's previous owner.
 
-mod source;
+mod poller;
+pub(super) mod reconciler;
+pub(super) mod source;
 
+use self::poller::ConfigPoller;
 use self::source::{SourceClient, backoff};
 use super::bugs::bug;
 use super::machine::ShardKv;
@@ -20,12 +27,12 @@ use super::shard::ShardSource;
 use crate::pacing::{Pace, SMALLEST_PIECE, TransferLog, longest_crossing};
 use crate::rsm::servers::SharedServers;
 use crate::rsm::{Kinds, Reconciler, RetryPolicy, ServiceClerk, StateMachine};
-use crate::shardmaster::{self, ConfigNum, GroupId, ShardConfig, ShardId, ShardMaster};
+use crate::shardmaster::{self, ConfigNum, GroupId, ShardId};
 use futures::StreamExt;
 use futures::future::{AbortHandle, Abortable, BoxFuture};
 use futures::stream::FuturesUnordered;
 use labrpc::settings;
-use labrpc::{Env, Event, NodeId, Term};
+use labrpc::{Env, NodeId, Term};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::task::{Context, Poll};
@@ -145,7 +152,7 @@ impl Completed {
     }
 }
 
-/// Names a transfer in the log.
+/// Describes a transfer in progress messages.
 struct ShardFetch(ShardId, GroupId);
 
 impl fmt::Display for ShardFetch {
@@ -216,22 +223,15 @@ impl Migration {
             tasks.insert(Task::DeleteSource(shard, source.clone()));
         }
         let mut incoming: Vec<_> = machine.incoming().collect();
-        if bug!(self, MigrationTaskLost) && !self.leaders.contains_key(&None) {
-            incoming.clear();
-        }
+        bug!(self, MigrationTaskLost => incoming.retain(|_| self.leaders.contains_key(&None)));
         let buffered = self.buffered_shards();
         let priority =
             |shard: &ShardId| (self.failed_fetches.get(&(*shard, num)), !buffered.contains(shard));
         incoming.sort_by_key(|(shard, ..)| priority(shard));
         self.add_fetches(&mut tasks, num, &incoming);
+        bug!(self, NonMemberStopsPolling => if machine.is_non_member() { return tasks });
         if machine.incoming().next().is_none() {
             tasks.insert(Task::NextConfig(num));
-        }
-        if bug!(self, NonMemberStopsPolling)
-            && num > ConfigNum(0)
-            && !machine.current().groups.contains_key(&self.config.group)
-        {
-            tasks.remove(&Task::NextConfig(num));
         }
         tasks
     }
@@ -244,7 +244,7 @@ impl Migration {
         incoming: &[(ShardId, &ShardSource, u64)],
     ) {
         let (mut fetches, piece) = (GroupLimit::new(self.timing.window), self.config.piece);
-        // A large piece keeps its place once it is requested, or it would cross the link again.
+        // A large piece stays in the window once it is requested, so that it is not sent twice.
         for task in self.stages.keys().filter(|_| piece >= SMALLEST_PIECE) {
             if let Task::FetchPiece(shard, config, offset, source) = task
                 && *config == num
@@ -282,7 +282,9 @@ impl Migration {
                 self.logs.insert(shard, log);
             } else {
                 let total = self.totals.get(&(shard, machine.current().num));
-                total.into_iter().for_each(|total| log.advance(&self.env, *total));
+                if let Some(total) = total {
+                    log.advance(&self.env, *total);
+                }
                 log.finish(&self.env);
             }
         }
@@ -404,12 +406,7 @@ impl Migration {
                     if let Some(backoff) = backoff {
                         source.env.sleep(backoff).await;
                     }
-                    let (total, piece) = source.pull(shard, offset).await;
-                    if bug!(source, DeleteBeforeInstall) && offset + piece.len() as u64 >= total {
-                        source.delete(shard).await;
-                    }
-                    let command =
-                        GroupCommand::InstallPiece { shard, config, offset, total, piece };
+                    let command = source.fetch(shard, config, offset).await;
                     Completed::new(task, group, &source.clerk, command)
                 })
             }
@@ -452,7 +449,8 @@ impl Migration {
         }
     }
 
-    /// A large piece gets as much time as the earlier ones took, or as a slow link would take.
+    /// Creates a client for fetching a piece. For large pieces, its timeout is based on how long
+    /// earlier pieces took or, before the first one, on how long a slow link would take.
     fn fetch_client(&self, source: ShardSource) -> SourceClient {
         let mut client = self.source_client(source);
         if self.config.piece >= SMALLEST_PIECE {
@@ -521,52 +519,5 @@ impl Reconciler<ShardKv> for Migration {
             self.align_tasks(machine);
         }
         self.take_ready()
-    }
-}
-
-/// Waits for a configuration from the shard controller.
-struct ConfigPoller {
-    env: Env,
-    config: GroupSettings,
-    clerk: ServiceClerk<ShardMaster>,
-    timing: Timing,
-}
-
-impl ConfigPoller {
-    /// Waits until the configuration exists and the group can adopt it. A configuration that the
-    /// group cannot adopt is reported once; the administrator must then correct the settings of the
-    /// group.
-    async fn wait_for(&mut self, num: ConfigNum, shard_count: usize) -> ShardConfig {
-        let mut reported = false;
-        loop {
-            let query =
-                shardmaster::MasterQuery(if bug!(self, SkipConfigs) { None } else { Some(num) });
-            match self.clerk.query(query).await {
-                // Before the configuration exists, the controller answers with an earlier one.
-                Ok((_, config)) if config.num >= num => {
-                    let Some(why) = adoption_error(&config, shard_count) else { return config };
-                    if !std::mem::replace(&mut reported, true) {
-                        let (group, config) = (self.config.group.0, config.num.0);
-                        self.env.emit(&Event::ShardConfigRefused { group, config, why });
-                    }
-                }
-                Ok(_) => {}
-                Err(_) => self.timing.extend_attempts(&mut self.clerk),
-            }
-            self.env.sleep(self.timing.poll_interval).await;
-        }
-    }
-}
-
-/// Returns the reason why a group with `shard_count` shards cannot adopt a configuration; `None` if
-/// it can.
-fn adoption_error(config: &ShardConfig, shard_count: usize) -> Option<String> {
-    let has = config.shards.len();
-    if has != shard_count {
-        Some(format!("it has {has} shards, but the group is configured for {shard_count}"))
-    } else if !config.is_valid() {
-        Some("it assigns shards to an unknown group, or it has a group without servers".into())
-    } else {
-        None
     }
 }

@@ -2,10 +2,10 @@
 
 use super::bugs::Bug;
 use super::machine::{ShardKv, ShardKvMachine};
+use super::migration::reconciler::GroupReconciler;
 use super::migration::{Migration, Timing};
-use super::reconciler::GroupReconciler;
 use super::settings::GroupSettings;
-use crate::kvraft::ticker::Ticker;
+use crate::kvraft::store::ticker::Ticker;
 use crate::raft::{self, DriverOptions};
 use crate::rsm::server::parts::{Booting, boot_with_writes};
 use crate::rsm::{self, Kinds, Malformed, Replica, ServerConfig, ServerParts};

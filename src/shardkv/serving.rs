@@ -1,50 +1,23 @@
-//! What a group does with the shards that it owns: it executes the commands and queries of clients,
-//! and the ticks of the shards' clocks.
+//! How a group executes its clients' commands and queries.
+//!
+//! A group may lose a shard while a command for it is still in the log. The check that decides
+//! whether the group serves the shard therefore happens when the command is applied.
 
-use super::ShardKv;
-use crate::kvraft::machine::ClockStatus;
+use super::bugs::bug;
+use super::machine::ShardKv;
+use super::operation::{GroupAnswer, GroupReply};
+use super::shard::Shard;
 use crate::kvraft::operation as kv;
-use crate::kvraft::write::{KvWrite, first_key};
+use crate::kvraft::store::write::{KvWrite, first_key};
 use crate::rsm::config::ServiceConfig;
 use crate::rsm::machine::StateMachine;
 use crate::rsm::sessions::{ApplyOutcome, SessionId};
-use crate::shardkv::bugs::bug;
-use crate::shardkv::operation::{GroupAnswer, GroupReply};
-use crate::shardkv::settings::GroupSettings;
-use crate::shardkv::shard::Shard;
-use crate::shardmaster::types::{ShardConfig, ShardId};
+use crate::shardmaster::types::ShardId;
 use bytes::Bytes;
-use kvapi::ClockTick;
 use kvapi::internal::Transaction;
 use labrpc::Index;
 
 impl ShardKv {
-    /// A group that has adopted `config` and has all its shards. They contain these keys, each with
-    /// its value and version.
-    ///
-    /// # Panics
-    /// If a key belongs to another group, or has version 0.
-    pub fn with_keys<'a>(
-        settings: &GroupSettings,
-        config: ShardConfig,
-        keys: impl IntoIterator<Item = (&'a Bytes, &'a [u8], u64)>,
-    ) -> ShardKv {
-        let mut group = ShardKv::new(settings);
-        group.set_current(config);
-        for shard in (0..group.shard_count()).map(ShardId) {
-            if group.current.owner(shard) == Some(settings.group) {
-                group.own(shard, Shard::new(shard, group.current.num));
-            }
-        }
-        for (key, value, version) in keys {
-            assert!(version > 0, "version 0 means that a key is absent");
-            let shard = group.shard_of(key);
-            let imported = group.owned.change(&shard, |owned| owned.kv.import(key, value, version));
-            imported.expect("the group owns the key");
-        }
-        group
-    }
-
     /// Begins to serve a shard.
     pub(super) fn own(&mut self, shard: ShardId, mut content: Shard) {
         let change_log_bytes = self.config.change_log_bytes;
@@ -54,25 +27,28 @@ impl ShardKv {
         self.track_expiry(shard);
     }
 
-    /// Returns the reason why the group does not serve a shard; `None` if it does.
+    /// Returns the reason why the group does not serve a shard, or `None` if it does.
     pub(super) fn refusal(&self, shard: ShardId) -> Option<GroupReply> {
         let config = self.current.num;
-        if bug!(self, StopTheWorld) && !self.incoming.rows().is_empty() {
-            Some(GroupReply::NotReady { config })
-        } else if self.owned.rows().contains_key(&shard) {
+        let refusal = if self.owned.rows().contains_key(&shard) {
             None
         } else if self.incoming.rows().contains_key(&shard) {
             Some(GroupReply::NotReady { config })
         } else {
             Some(GroupReply::WrongGroup { config, shards: self.shard_count() })
-        }
+        };
+        bug!(self, StopTheWorld => return self.refusal_during_migration().or(refusal));
+        refusal
     }
 
+    /// Executes a client's command if the group serves its shard. `by` is the client's session and
+    /// sequence number.
     pub(super) fn execute(
         &mut self,
         index: Index,
         by: (SessionId, u64),
-        (command, token): (&KvWrite, Option<&Bytes>),
+        command: &KvWrite,
+        token: Option<&Bytes>,
     ) -> ApplyOutcome<GroupReply> {
         let shard = self.shard_of(command.key());
         match command {
@@ -83,43 +59,30 @@ impl ShardKv {
             KvWrite::Tick(_) => return ApplyOutcome::Refused(GroupReply::Changed(false)),
             _ => {}
         }
-        if bug!(self, WriteRevivesDeletedShard) && !self.owned.rows().contains_key(&shard) {
-            self.own(shard, Shard::new(shard, self.current.num));
+        bug!(self, WriteRevivesDeletedShard => self.revive(shard));
+        if let Some(refusal) = self.refusal(shard) {
+            bug!(self, ServeAfterHandoff => return self.execute_anyway(index, by, command, token));
+            return ApplyOutcome::Refused(refusal);
         }
-        let (at, max_sessions) = ((self.config.group, index), self.config.sessions);
-        match self.refusal(shard) {
-            None => {
-                let events = &mut self.events;
-                let outcome = self.owned.change(&shard, |owned| {
-                    let outcome = owned.execute_once(at, by, max_sessions, command, token);
-                    events.extend(owned.take_events(shard));
-                    outcome
-                });
-                self.track_expiry(shard);
-                outcome.expect("`refusal` checked that the shard is owned").map(GroupReply::Done)
-            }
-            Some(_) if bug!(self, ServeAfterHandoff) && !self.owned.rows().contains_key(&shard) => {
-                let outcome = Shard::empty().execute_once(at, by, max_sessions, command, token);
-                outcome.map(GroupReply::Done)
-            }
-            Some(refusal) => ApplyOutcome::Refused(refusal),
-        }
+        let at = (self.config.group, index);
+        let max_sessions = self.config.sessions;
+        let events = &mut self.events;
+        let outcome = self.owned.change(&shard, |owned| {
+            let outcome = owned.execute_once(at, by, max_sessions, command, token);
+            events.extend(owned.take_events(shard));
+            outcome
+        });
+        self.track_expiry(shard);
+        outcome.expect("`refusal` checked that the shard is owned").map(GroupReply::Done)
     }
 
     pub(super) fn read(&self, shard: ShardId, query: &kv::KvQuery) -> GroupAnswer {
-        match (self.refusal(shard), self.owned.rows().get(&shard)) {
+        let answer = match (self.refusal(shard), self.owned.rows().get(&shard)) {
             (None, Some(owned)) => GroupAnswer::Found(owned.kv.query(query)),
-            (Some(GroupReply::NotReady { .. }), None)
-                if bug!(self, ScanSkipsIncoming)
-                    && matches!(
-                        query,
-                        kv::KvQuery::Scan { .. } | kv::KvQuery::ScanAfter { .. }
-                    ) =>
-            {
-                GroupAnswer::Found(Shard::empty().kv.query(query))
-            }
             (refusal, _) => self.refused_read(refusal),
-        }
+        };
+        bug!(self, ScanSkipsIncoming => return answer.or_empty_scan(query));
+        answer
     }
 
     fn refused_read(&self, refusal: Option<GroupReply>) -> GroupAnswer {
@@ -142,30 +105,5 @@ impl ShardKv {
 
     fn is_within(&self, shard: ShardId, batch: &[Transaction]) -> bool {
         batch.iter().flat_map(Transaction::keys).all(|key| self.shard_of(key) == shard)
-    }
-
-    // --- expiry
-
-    pub(super) fn tick(&mut self, ticks: &[(ShardId, ClockTick)]) {
-        for (shard, tick) in ticks {
-            self.owned.change(shard, |owned| owned.kv.tick(*tick));
-            self.track_expiry(*shard);
-        }
-    }
-
-    /// Updates `expiring` after a shard has changed, arrived or left.
-    pub(super) fn track_expiry(&mut self, shard: ShardId) {
-        match self.owned.rows().get(&shard).and_then(|owned| owned.kv.clock_status()) {
-            Some(status) => self.expiring.insert(shard, status),
-            None => self.expiring.remove(&shard),
-        };
-    }
-
-    /// The shards that need ticks, in order.
-    pub(crate) fn clocks(&self) -> Vec<(ShardId, ClockStatus)> {
-        if self.expiring.is_empty() {
-            return Vec::new();
-        }
-        self.expiring.iter().map(|(shard, status)| (*shard, *status)).collect()
     }
 }

@@ -18,7 +18,7 @@ pub struct GroupSettings {
     /// Bytes of a shard per request, from 1 to [`MAX_PIECE`]. Larger pieces delay other messages on
     /// the same network.
     pub piece: u64,
-    /// How many bytes of its latest changes each shard keeps for watchers; 0: none.
+    /// How many bytes of its latest changes each shard keeps for watchers. With 0, it keeps none.
     pub change_log_bytes: u64,
     pub bug: Option<Bug>,
 }

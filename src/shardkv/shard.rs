@@ -1,4 +1,4 @@
-//! A shard: keys with their client sessions, which move between groups together.
+//! A shard consists of keys and client sessions, which always move between groups together.
 //!
 //! A client may lose the reply to a command while the shard moves, and then retries at the new
 //! owner. Only sessions that moved with the keys can tell that the command was already executed.
@@ -12,13 +12,13 @@
 //! the shard rejects the writes of all valid sessions. The store must trust the clients that can
 //! connect to it.
 
-use super::digest_table::Digested;
-use super::receipts::Receipts;
+use super::store::digest_table::Digested;
+use super::store::receipts::Receipts;
 use crate::engine::stream::Encoder;
 use crate::engine::types::TableId;
 use crate::kvraft::machine::Kv;
 use crate::kvraft::operation::{KvCommand, KvReply};
-use crate::kvraft::write::KvWrite;
+use crate::kvraft::store::write::KvWrite;
 use crate::rsm::config::ServiceConfig;
 use crate::rsm::digest;
 use crate::rsm::machine::{Malformed, StateMachine};
@@ -80,6 +80,7 @@ impl Shard {
         self.execute_once(at, by, max_sessions, &command.clone().into(), token)
     }
 
+    /// Like [`Shard::apply_once`], but takes a command in its internal form.
     pub(super) fn execute_once(
         &mut self,
         (group, index): (GroupId, Index),

@@ -52,8 +52,9 @@ impl MasterClerk {
         Ok(self.read(num).await?.1)
     }
 
-    /// The incarnation of the cluster, or 0 if it has none, and the latest configuration. The
-    /// incarnation tells a cluster from an earlier one with the same servers.
+    /// Returns the cluster's incarnation, or 0 if it has none, and the latest configuration. The
+    /// incarnation is a number that distinguishes a cluster from an earlier one on the same
+    /// servers.
     pub async fn incarnation(&mut self) -> Result<(u64, ShardConfig), Failure> {
         let (incarnation, latest) =
             incarnation::of_answer(self.0.query(incarnation::QUERY).await?.1);
@@ -65,7 +66,7 @@ impl MasterClerk {
         self.command(incarnation::to_command(incarnation)).await.map(drop)
     }
 
-    /// Whether the server that answers, leader or not, would store an incarnation.
+    /// Checks whether the server that answers, which need not be the leader, supports incarnations.
     pub async fn knows_incarnations(&mut self, deadline: Time) -> Result<bool, Failure> {
         match self.0.request(Request::LocalRead(incarnation::QUERY), deadline).await? {
             Response::Read { answer, .. } => Ok(incarnation::of_answer(answer).0.is_some()),
@@ -78,7 +79,9 @@ impl MasterClerk {
         &mut self,
         groups: impl IntoIterator<Item = (GroupId, Vec<NodeId>)>,
     ) -> Result<MasterReply, Failure> {
-        Ok(self.command(MasterCommand::Join { groups: groups.into_iter().collect() }).await?.1)
+        let command = MasterCommand::Join { groups: groups.into_iter().collect() };
+        let (_, reply) = self.command(command).await?;
+        Ok(reply)
     }
 
     /// Removes groups.
@@ -86,7 +89,9 @@ impl MasterClerk {
         &mut self,
         groups: impl IntoIterator<Item = GroupId>,
     ) -> Result<MasterReply, Failure> {
-        Ok(self.command(MasterCommand::Leave { groups: groups.into_iter().collect() }).await?.1)
+        let command = MasterCommand::Leave { groups: groups.into_iter().collect() };
+        let (_, reply) = self.command(command).await?;
+        Ok(reply)
     }
 
     /// Assigns a shard to a group.
@@ -95,6 +100,8 @@ impl MasterClerk {
         shard: ShardId,
         to: GroupId,
     ) -> Result<MasterReply, Failure> {
-        Ok(self.command(MasterCommand::Move { shard, to }).await?.1)
+        let command = MasterCommand::Move { shard, to };
+        let (_, reply) = self.command(command).await?;
+        Ok(reply)
     }
 }

@@ -27,11 +27,11 @@ const HAS_PROPOSAL: u32 = 0;
 
 /// The difference between a configuration and its successor.
 #[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
-struct ConfigDelta {
+pub(super) struct ConfigDelta {
     /// New groups and groups with new servers. `None` stands for a removed group.
-    groups: Vec<(GroupId, Option<Vec<NodeId>>)>,
+    pub(super) groups: Vec<(GroupId, Option<Vec<NodeId>>)>,
     /// Shards with a new owner.
-    shards: Vec<(ShardId, Option<GroupId>)>,
+    pub(super) shards: Vec<(ShardId, Option<GroupId>)>,
 }
 
 impl ConfigDelta {
@@ -157,12 +157,7 @@ impl History {
         if let Some(incarnation) = self.proposed.take() {
             delta.groups.insert(0, (GroupId(incarnation), None));
         }
-        if bug!(self, HistoryAliasing)
-            && let Some(previous) = self.deltas.last_mut()
-        {
-            previous.groups.extend_from_slice(&delta.groups);
-            previous.shards.extend_from_slice(&delta.shards);
-        }
+        bug!(self, HistoryAliasing => delta.leak_into(self.deltas.last_mut()));
         self.push_delta(delta).expect("all configurations have the same shards");
         self.latest.num
     }

@@ -1,12 +1,12 @@
 //! The effect of each command on the configurations: join, leave, move, and a new list of servers.
 //!
-//! Every server applies the same log and must compute the same configurations. So this file reads
+//! Every server applies the same log and must compute the same configurations, so this file reads
 //! no clock, draws no random numbers, and does not depend on the order of a hash table.
 
-use super::bugs::bug;
+use super::bugs::{self, bug};
 use super::history::History;
 use super::operation::{MAX_GROUPS, MasterCommand, MasterQuery, MasterReply, Refusal};
-use super::rebalance::{assign, rebalance};
+use super::rebalance::rebalance;
 use super::settings::MasterSettings;
 use super::types::{GroupId, ShardConfig, ShardId};
 use crate::compat::incarnation;
@@ -65,9 +65,7 @@ impl ShardMaster {
             return Err(Refusal::UnknownGroup(to));
         }
         *next.shards.get_mut(shard.slot()).ok_or(Refusal::UnknownShard(shard))? = Some(to);
-        if bug!(self, MoveUndone) {
-            self.rebalance(&mut next);
-        }
+        bug!(self, MoveUndone => self.rebalance(&mut next));
         Ok(next)
     }
 
@@ -81,16 +79,10 @@ impl ShardMaster {
     }
 
     fn rebalance(&self, config: &mut ShardConfig) {
-        if bug!(self, RebalanceNotMinimal) {
-            config.shards.fill(None);
-        }
-        config.shards = if bug!(self, RebalanceNondeterministic) {
-            #[expect(clippy::disallowed_types, reason = "the planted bug needs a hash table")]
-            let groups: std::collections::HashSet<_> = config.groups.keys().copied().collect();
-            assign(&config.shards, groups.into_iter().collect())
-        } else {
-            rebalance(&config.shards, config.groups.keys().copied())
-        };
+        let shards = rebalance(&config.shards, config.groups.keys().copied());
+        bug!(self, RebalanceNotMinimal => let shards = bugs::assign_from_scratch(config));
+        bug!(self, RebalanceNondeterministic => let shards = bugs::assign_in_hash_order(config));
+        config.shards = shards;
     }
 }
 

@@ -1,16 +1,33 @@
-//! The shard controller: assigns shards of the key space to groups of servers, in numbered
-//! configurations.
+//! The shard controller, which decides which group of servers is responsible for each shard.
 //!
-//! Groups join and leave, and the controller rebalances the shards with the fewest possible moves.
-//! The controller keeps every configuration, so that a group can adopt one after another and move
-//! its data in between.
+//! Whenever groups join or leave, the controller rebalances the shards with as few moves as
+//! possible and publishes the result as a new, numbered configuration. It keeps all old
+//! configurations, because a group has to adopt them one at a time and move its data in between.
+//! Replication and duplicate detection come from [`crate::rsm`], just as in [`crate::kvraft`].
 //!
-//! * `types`: shards, groups and [`ShardConfig`]; [`shard_of`] maps a key to its shard;
-//! * `operation`: commands, queries and their results;
-//! * [`rebalance()`] in `rebalance`: the assignment, with a proof that it needs the fewest moves;
-//! * `history`: the storage of all configurations;
-//! * [`ShardMaster`] in `machine`: the state machine;
-//! * `server_config`: the configuration of a server; `clerk`: the client. Both use [`crate::rsm`].
+//! # Reading order
+//!
+//! 1. `types.rs` defines shards, groups and [`ShardConfig`].
+//! 2. `operation.rs` defines the commands, the query and their results.
+//! 3. `machine.rs` executes them in the state machine, [`ShardMaster`].
+//! 4. `rebalance.rs` assigns the shards, and proves that it needs the fewest moves.
+//! 5. `history.rs` stores the configurations.
+//! 6. `clerk.rs` is the client, and `settings.rs` and `server_config.rs` set up a server.
+//!
+//! You can skip the subfolders on a first reading. `lab/` connects the controller to the simulator,
+//! and `tests/` contains the unit tests. `bugs/` and the `bug!` lines are deliberate mistakes,
+//! which run only when they are planted to test the simulator.
+//!
+//! # Where each rule is implemented
+//!
+//! | rule | file | function |
+//! |---|---|---|
+//! | Every key belongs to one shard. | `types.rs` | [`shard_of`] |
+//! | Join adds groups and rebalances. | `machine.rs` | `ShardMaster::join` |
+//! | Leave removes groups and rebalances. | `machine.rs` | `ShardMaster::leave` |
+//! | Move reassigns one shard and no others. | `machine.rs` | `ShardMaster::move_shard` |
+//! | Query returns an old or the latest configuration. | `history.rs` | `History::get` |
+//! | Rebalancing is even, minimal and deterministic. | `rebalance.rs` | [`rebalance()`] |
 
 pub(crate) mod bugs;
 mod clerk;
@@ -18,12 +35,12 @@ mod history;
 #[cfg(feature = "sim")]
 pub mod lab;
 pub(crate) mod machine;
-#[cfg(test)]
-mod machine_tests;
 pub(crate) mod operation;
 mod rebalance;
 mod server_config;
 pub(crate) mod settings;
+#[cfg(test)]
+mod tests;
 pub(crate) mod types;
 
 pub use crate::rsm::{Failure, Observation, Observer, Reads, RetryPolicy, Server};

@@ -106,6 +106,7 @@ fn of_client(command: &KvWrite) -> String {
             format!("put {} {} if {condition}", start(key), start(value))
         }
         KvWrite::Batch(batch) => of_batch(batch),
+        KvWrite::Cancel { key } => of_batch(&[KvWrite::logged_cancellation(key)]),
         KvWrite::Tick(tick) => format!("tick {}", of_tick(tick)),
     }
 }

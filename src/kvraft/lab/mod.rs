@@ -1,9 +1,9 @@
-//! Adapts the key/value store to the laboratory. Clerks run on separate nodes.
+//! Connects the key/value store to the simulator, which runs the clerks on separate nodes.
 
 use super::clerk::Clerk;
 use super::operation::{self, KvAnswer, KvCommand, KvQuery};
 use super::server_config::{KINDS, KvConfig, digest_of_snapshot};
-use super::write::KvWrite;
+use super::store::write::KvWrite;
 use crate::raft::{BootError, Node};
 use crate::rsm::lab::{self as adapter, LabService};
 use crate::rsm::{Bug, Failure, LogCommand, Malformed, Observer, ReplicaAnswer, RetryPolicy};
@@ -233,6 +233,7 @@ pub(crate) fn to_calls(id: [u64; 2], command: KvWrite, has_receipt: bool) -> Vec
             KvCall::Cas { key, expect, value }
         }
         KvWrite::Batch(batch) => return batch.into_iter().map(KvCall::Txn).map(logged).collect(),
+        KvWrite::Cancel { key } => KvCall::Txn(KvWrite::logged_cancellation(&key)),
         KvWrite::Tick(_) => return Vec::new(),
     };
     vec![logged(call)]

@@ -3,7 +3,7 @@
 //! The changes are replicated state. So every server gives a watcher the same changes, also after
 //! it has installed a snapshot or received the shard from another group.
 
-use super::operation::page_limits;
+use crate::kvraft::operation::page_limits;
 use crate::rsm::bugs::bug;
 use crate::rsm::digest;
 use crate::rsm::machine::Malformed;
@@ -20,7 +20,7 @@ pub const CHANGE_OVERHEAD: u64 = 48;
 const SCRATCH_BYTES: usize = 4 << 10;
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(super) struct ChangeLog {
+pub(crate) struct ChangeLog {
     /// The number of all changes so far.
     revision: u64,
     /// Consecutive changes. The last one has the current revision.
@@ -46,7 +46,7 @@ struct KeptChange {
 
 /// A [`ChangeKind`] that borrows its bytes. Both have the same encoding and the same digest.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize)]
-pub(super) enum KindRef<'a> {
+pub(crate) enum KindRef<'a> {
     Put(&'a Bytes),
     Append(&'a Bytes),
     Prepend(&'a Bytes),
@@ -155,11 +155,8 @@ impl ChangeLog {
         let (mut changes, mut bytes) = (Vec::new(), 0);
         for change in self.after(skipped as usize, prefix) {
             if changes.len() as u64 >= max_items || bytes >= max_bytes as u64 {
-                let until = if bug!(tuning, limits::FULL_PAGE_SKIPS_CHANGE) {
-                    change.revision
-                } else {
-                    change.revision - 1
-                };
+                let until = change.revision - 1;
+                bug!(tuning, limits::FULL_PAGE_SKIPS_CHANGE => let until = change.revision);
                 return ChangePage::Changes { changes, until, latest };
             }
             bytes += size(&borrowed(&change));

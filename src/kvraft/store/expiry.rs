@@ -1,10 +1,10 @@
 //! How keys expire: by the clock of the store, which only ticks in the log advance. [`kvapi::Ttl`]
 //! and [`ClockTick`] specify the rules, and `ticker` proposes the ticks.
 
-use super::Kv;
+use super::change_log::KindRef;
 use crate::engine::table::{AnyTable, Table};
 use crate::engine::types::{Malformed, TableId};
-use crate::kvraft::change_log::KindRef;
+use crate::kvraft::machine::Kv;
 use crate::rsm::bugs::bug;
 use bytes::Bytes;
 use kvapi::{ClockTick, MAX_TTL_MILLIS, Ttl};
@@ -13,7 +13,7 @@ use std::ops::Bound;
 
 /// When a key expires. Times are in microseconds. The order puts the most urgent keys first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash, Serialize, Deserialize)]
-pub(super) enum Deadline {
+pub(crate) enum Deadline {
     /// This long after the next tick.
     AfterNextTick(u64),
     /// When the clock of the store reaches this time.
@@ -22,7 +22,7 @@ pub(super) enum Deadline {
 
 /// The keys that have a deadline, the most urgent first.
 #[derive(Clone, Debug)]
-pub(super) struct Deadlines {
+pub(crate) struct Deadlines {
     /// The values are empty.
     table: Table<Bytes>,
     /// The first row. It is needed after every command, and must not cost a read.
@@ -111,20 +111,18 @@ impl Kv {
     }
 
     /// The deadline that `ttl` gives to a key.
-    pub(super) fn deadline(&self, key: &[u8], ttl: Ttl) -> Option<Deadline> {
+    pub(crate) fn deadline(&self, key: &[u8], ttl: Ttl) -> Option<Deadline> {
         let micros = match ttl {
             Ttl::Keep => return self.slot(key)?.deadline,
             Ttl::Never => return None,
             Ttl::Millis(millis) => millis.min(MAX_TTL_MILLIS) * 1_000,
         };
-        Some(if bug!(self, TtlFromLastTick) {
-            Deadline::At(self.clock + micros)
-        } else {
-            Deadline::AfterNextTick(micros)
-        })
+        let deadline = Deadline::AfterNextTick(micros);
+        bug!(self, TtlFromLastTick => let deadline = Deadline::At(self.clock + micros));
+        Some(deadline)
     }
 
-    pub(super) fn remaining_millis(&self, deadline: Deadline) -> u64 {
+    pub(crate) fn remaining_millis(&self, deadline: Deadline) -> u64 {
         let micros = match deadline {
             Deadline::AfterNextTick(micros) => micros,
             Deadline::At(due) => due.saturating_sub(self.clock),

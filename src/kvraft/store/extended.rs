@@ -1,9 +1,10 @@
 //! How the store executes the extended operations of [`kvapi::internal::Action`].
 
+use super::change_log::KindRef;
+use super::edits::Totals;
 use super::expiry::Deadlines;
-use super::{Kv, Totals};
 use crate::engine::table::{AnyTable, Table};
-use crate::kvraft::change_log::KindRef;
+use crate::kvraft::machine::Kv;
 use crate::rsm::bugs::bug;
 use bytes::Bytes;
 use kvapi::{MAX_VALUE, OpStatus, Requirement, Ttl, decimal_sum};
@@ -52,14 +53,12 @@ impl Kv {
     pub(super) fn copy(&mut self, from: &Bytes, to: &Bytes) -> Option<()> {
         let source = self.slot(from)?;
         let (value, flags) = (Bytes::copy_from_slice(source.value()), source.flags);
-        let deadline = if bug!(self.tuning, commands::RENAME_KEEPS_TARGET_TTL) {
-            self.deadline(to, Ttl::Keep)
-        } else {
-            source.deadline
-        };
+        let deadline = source.deadline;
+        bug!(self.tuning, commands::RENAME_KEEPS_TARGET_TTL => let deadline = self.old_ttl(to));
         self.change(to, KindRef::Put(&value), |slot| {
             slot.replace(&value);
-            (slot.flags, slot.deadline) = (flags, deadline);
+            slot.flags = flags;
+            slot.deadline = deadline;
         });
         Some(())
     }
@@ -69,9 +68,12 @@ impl Kv {
             let keys: Vec<Bytes> = self.map.range(Bound::Unbounded).map(|(key, _)| key).collect();
             return keys.iter().for_each(|key| _ = self.remove(key, KindRef::Delete));
         }
-        if !bug!(self.tuning, commands::FLUSH_HIDDEN_FROM_WATCHERS) {
-            self.changes.skip(self.totals.keys);
-        }
+        bug!(self.tuning, commands::FLUSH_HIDDEN_FROM_WATCHERS => return self.drop_tables());
+        self.changes.skip(self.totals.keys);
+        self.drop_tables();
+    }
+
+    fn drop_tables(&mut self) {
         // A new table hides the rows in the engine, and the next checkpoint drops them.
         self.map = Table::new(self.map.id());
         self.deadlines = Deadlines::new(self.deadlines.table().id());

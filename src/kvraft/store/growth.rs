@@ -1,9 +1,10 @@
 //! Which commands a store refuses when its disks are nearly full, and how a clerk withdraws one.
 
-use super::operation::{KvCommand, KvReply};
+use crate::kvraft::machine::Kv;
+use crate::kvraft::operation::KvReply;
 use bytes::Bytes;
+use kvapi::Ttl;
 use kvapi::internal::{Action, Transaction};
-use kvapi::{KeyGuard, Ttl, Txn, TxnReply};
 
 /// Whether a transaction can write a value. An overwrite counts, because the log keeps both values.
 pub fn adds_data(txn: &Transaction) -> bool {
@@ -17,15 +18,12 @@ pub fn adds_data(txn: &Transaction) -> bool {
     })
 }
 
-/// A transaction on this key that aborts, because no key reaches the last revision.
-pub(crate) fn cancellation(key: &Bytes) -> KvCommand {
-    let guards = vec![KeyGuard { key: key.clone(), revision: u64::MAX }];
-    KvCommand::Batch(vec![Txn { guards, ops: Vec::new() }])
-}
-
-impl KvReply {
-    /// A batch of several transactions never ends after an aborted one, so nothing has changed.
-    pub(crate) fn is_cancelled(&self) -> bool {
-        matches!(self, KvReply::Batch(replies) if replies[..] == [TxnReply::Aborted])
+impl Kv {
+    /// Executes a cancellation, which leaves the store unchanged.
+    pub(crate) fn cancel(&self, key: &Bytes) -> KvReply {
+        // The value is not needed, but the bytes read count towards the next checkpoint, so saved
+        // plans would replay differently without this lookup.
+        _ = self.slot(key);
+        KvReply::cancelled()
     }
 }

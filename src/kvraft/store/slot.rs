@@ -10,7 +10,7 @@ use labgob::size_of_number;
 
 /// The entry of an existing key. [`kvapi::KeyInfo`] explains the numbers.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Slot {
+pub(crate) struct Slot {
     value: Vec<u8>,
     /// The digest of the value, if it is known. A slot that is only read never needs it.
     digest: Option<AppendableDigest>,

@@ -12,8 +12,9 @@
 //!
 //! The clocks of two servers are never compared.
 
-use super::machine::{ClockStatus, Kv};
-use super::operation::KvCommand;
+use super::expiry::ClockStatus;
+use crate::kvraft::machine::Kv;
+use crate::kvraft::operation::KvCommand;
 use crate::rsm::bugs::bug;
 use crate::rsm::{Reconciler, ServiceConfig};
 use kvapi::{ClockTick, MAX_TICK, MIN_TICK, TICK_INTERVAL};
@@ -137,7 +138,8 @@ impl<S: Ord + Copy> Stopwatches<S> {
     /// serves them.
     fn tick(&mut self, now: Time) -> Vec<(S, ClockTick)> {
         // A long interval may be a jump of this server's clock.
-        let longest = if bug!(self, ClockJumpCounted) { Duration::MAX } else { MAX_TICK };
+        let longest = MAX_TICK;
+        bug!(self, ClockJumpCounted => let longest = Duration::MAX);
         let tick = |(store, stopwatch): (&S, &mut Stopwatch)| {
             let from = stopwatch.clock;
             let to = from + now.since(stopwatch.since).min(longest).as_micros() as u64;

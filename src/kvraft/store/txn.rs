@@ -2,9 +2,9 @@
 //!
 //! A transaction is part of one log entry, so no other command can come between its operations.
 
-use super::Kv;
-use crate::kvraft::change_log::KindRef;
-use crate::kvraft::write::check_batch;
+use super::change_log::KindRef;
+use super::write::check_batch;
+use crate::kvraft::machine::Kv;
 use crate::rsm::bugs::bug;
 use bytes::Bytes;
 use kvapi::internal::{Action, KeyOp, Transaction};
@@ -12,44 +12,36 @@ use kvapi::{KeyInfo, MAX_BATCH_BYTES, MAX_VALUE, OpResult, OpStatus, Preconditio
 
 impl Kv {
     /// Executes transactions in order, until their replies are large enough.
-    pub(super) fn execute_batch(&mut self, batch: &[Transaction]) -> Vec<TxnReply> {
+    pub(crate) fn execute_batch(&mut self, batch: &[Transaction]) -> Vec<TxnReply> {
         if batch.len() > 1 {
             self.map.preload(batch.iter().filter_map(|txn| Some(&txn.ops.first()?.key)), |it| {
                 it.value()
             });
         }
-        let early = if bug!(self.tuning, pipelines::BATCH_READS_OLD_STATE) {
-            self.read_batch(batch)
-        } else {
-            Vec::new()
-        };
-        let mut early = early.into_iter();
-        run_batch(batch, |txn| {
-            if let Some(reply) = early.next().filter(|_| txn.is_read_only()) {
-                return reply;
-            }
-            if !self.guards_hold(txn) {
-                if bug!(self, ExecHalfApplied) {
-                    _ = txn.ops.first().map(|op| self.execute(op, &[], txn));
+        bug!(self.tuning, pipelines::BATCH_READS_OLD_STATE => return self.run_reads_first(batch));
+        run_batch(batch, |txn| self.execute_txn(txn))
+    }
+
+    pub(crate) fn execute_txn(&mut self, txn: &Transaction) -> TxnReply {
+        if !self.guards_hold(txn) {
+            bug!(self, ExecHalfApplied => self.execute_first_op(txn));
+            return TxnReply::Aborted;
+        }
+        // The first operation that depends on no failed requirement.
+        let mut resume = 0;
+        run_ops(txn, |nth, op| {
+            let mut result = self.examine(op);
+            if nth < resume {
+                result.status = OpStatus::ConditionFailed;
+            } else if result.status == OpStatus::Done {
+                result.status = self.execute(op, &txn.ops[..nth], txn);
+                if let Action::Require { next, .. } = op.action
+                    && result.status != OpStatus::Done
+                {
+                    resume = (nth + 1).saturating_add(next as usize);
                 }
-                return TxnReply::Aborted;
             }
-            // The first operation that depends on no failed requirement.
-            let mut resume = 0;
-            run_ops(txn, |nth, op| {
-                let mut result = self.examine(op);
-                if nth < resume {
-                    result.status = OpStatus::ConditionFailed;
-                } else if result.status == OpStatus::Done {
-                    result.status = self.execute(op, &txn.ops[..nth], txn);
-                    if let Action::Require { next, .. } = op.action
-                        && result.status != OpStatus::Done
-                    {
-                        resume = (nth + 1).saturating_add(next as usize);
-                    }
-                }
-                result
-            })
+            result
         })
     }
 
@@ -101,7 +93,7 @@ impl Kv {
     }
 
     /// Executes an operation whose condition holds. It follows the `earlier` operations of `txn`.
-    fn execute(&mut self, op: &KeyOp, earlier: &[KeyOp], txn: &Transaction) -> OpStatus {
+    pub(crate) fn execute(&mut self, op: &KeyOp, earlier: &[KeyOp], txn: &Transaction) -> OpStatus {
         let key = &op.key;
         let done_if = |holds| if holds { OpStatus::Done } else { OpStatus::ConditionFailed };
         match op.action {
@@ -160,7 +152,7 @@ impl Kv {
 
 /// Runs transactions until their replies contain [`MAX_BATCH_BYTES`] of values. A reply must fit
 /// into one message, and the session keeps a copy.
-fn run_batch(
+pub(crate) fn run_batch(
     batch: &[Transaction],
     mut run: impl FnMut(&Transaction) -> TxnReply,
 ) -> Vec<TxnReply> {

@@ -1,24 +1,41 @@
-//! The commands of the store as its servers and clerks work on them, and their limits.
+//! The internal form of the store's commands, and their size limits.
 
 use super::growth;
-use super::operation::{Expect, NO_KEY};
+use crate::kvraft::operation::{Expect, NO_KEY};
 use crate::rsm::machine::TooLarge;
 use crate::rsm::writes::LoggedWrite;
 use bytes::Bytes;
 use kvapi::internal::Transaction;
 use kvapi::{ClockTick, MAX_BATCH_BYTES, MAX_BATCH_OPS, MAX_KEY, MAX_VALUE};
-use serde::{Deserialize, Serialize};
 
-/// The successor of [`KvCommand`](super::KvCommand), which specifies the variants. Its transactions
-/// can have any operation. Logs contain the position of a variant, so a new one goes last.
-#[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+/// The internal form of [`KvCommand`](crate::kvraft::KvCommand), which documents the shared
+/// variants. Unlike that released type, it can gain variants, and its transactions can contain any
+/// operation. `compat/commands.rs` serializes and hashes it.
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub enum KvWrite {
-    Put { key: Bytes, value: Bytes },
-    Append { key: Bytes, value: Bytes },
-    Delete { key: Bytes },
-    Cas { key: Bytes, expect: Expect, value: Bytes },
+    Put {
+        key: Bytes,
+        value: Bytes,
+    },
+    Append {
+        key: Bytes,
+        value: Bytes,
+    },
+    Delete {
+        key: Bytes,
+    },
+    Cas {
+        key: Bytes,
+        expect: Expect,
+        value: Bytes,
+    },
     Batch(Vec<Transaction>),
     Tick(ClockTick),
+    /// Withdraws a command that was refused for lack of disk space. It uses up that command's
+    /// sequence number, so a delayed copy is treated as a duplicate. The key selects the shard.
+    Cancel {
+        key: Bytes,
+    },
 }
 
 impl KvWrite {
@@ -28,7 +45,8 @@ impl KvWrite {
             KvWrite::Put { key, .. }
             | KvWrite::Append { key, .. }
             | KvWrite::Delete { key }
-            | KvWrite::Cas { key, .. } => key,
+            | KvWrite::Cas { key, .. }
+            | KvWrite::Cancel { key } => key,
             KvWrite::Batch(batch) => first_key(batch),
             KvWrite::Tick(_) => &NO_KEY,
         }
@@ -49,12 +67,12 @@ impl LoggedWrite for KvWrite {
         match self {
             KvWrite::Put { .. } | KvWrite::Append { .. } | KvWrite::Cas { .. } => true,
             KvWrite::Batch(batch) => batch.iter().any(growth::adds_data),
-            KvWrite::Delete { .. } | KvWrite::Tick(_) => false,
+            KvWrite::Delete { .. } | KvWrite::Tick(_) | KvWrite::Cancel { .. } => false,
         }
     }
 
     fn cancellation(&self) -> Option<KvWrite> {
-        Some(growth::cancellation(self.key()).into())
+        Some(KvWrite::Cancel { key: self.key().clone() })
     }
 
     fn check_size(&self) -> Result<(), TooLarge> {
@@ -67,7 +85,7 @@ impl LoggedWrite for KvWrite {
             }
             KvWrite::Cas { value, .. } => within(value, MAX_VALUE),
             KvWrite::Batch(batch) => check_batch(batch),
-            KvWrite::Delete { .. } | KvWrite::Tick(_) => Ok(()),
+            KvWrite::Delete { .. } | KvWrite::Tick(_) | KvWrite::Cancel { .. } => Ok(()),
         }
     }
 }

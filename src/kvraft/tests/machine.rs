@@ -1,8 +1,8 @@
 //! Compares the map with a naive implementation, compares restored snapshots with the original
 //! state, and checks duplicates and size limits.
 
-use super::machine::Kv;
-use super::operation::{
+use crate::kvraft::machine::Kv;
+use crate::kvraft::operation::{
     Expect, KvAnswer, KvCommand, KvQuery, KvReply, MAX_KEY, MAX_SCAN, MAX_SCAN_BYTES, MAX_VALUE,
 };
 #[cfg(feature = "zoo")]

@@ -1,11 +1,12 @@
 //! Transactions, expiry and changes at their limits. The laboratory compares the ordinary cases
 //! with its reference model.
 
-use super::change_log::{CHANGE_OVERHEAD, ChangeLog};
-use super::machine::{ClockStatus, Kv};
-use super::operation::{
+use crate::kvraft::machine::Kv;
+use crate::kvraft::operation::{
     KvAnswer, KvCommand, KvQuery, KvReply, MAX_KEY, MAX_SCAN, MAX_SCAN_BYTES, MAX_VALUE,
 };
+use crate::kvraft::store::change_log::{CHANGE_OVERHEAD, ChangeLog};
+use crate::kvraft::store::expiry::ClockStatus;
 use crate::rsm::config::ServiceConfig;
 use crate::rsm::machine::StateMachine;
 use crate::rsm::replica::{LogCommand, Replica, through_snapshot};
@@ -209,9 +210,9 @@ fn a_page_of_changes_is_full_at_exactly_its_limit_of_bytes() {
 #[test]
 fn a_limit_of_zero_removes_the_changes_that_an_earlier_limit_has_kept() {
     let mut log = ChangeLog::default();
-    [1_000, 0]
-        .into_iter()
-        .for_each(|limit| log.record(&"a".into(), 1, super::change_log::KindRef::Touch, limit));
+    [1_000, 0].into_iter().for_each(|limit| {
+        log.record(&"a".into(), 1, crate::kvraft::store::change_log::KindRef::Touch, limit)
+    });
     assert_eq!(log.page(b"", 1, &Default::default()), ChangePage::Compacted { oldest: 2 });
 }
 

@@ -1,6 +1,11 @@
 //! Bugs that can be planted in the sharded key/value store.
 //!
-//! Each row describes one bug. See [`crate::bug_macros`] for the rules.
+//! Each entry below describes one bug, in the format that [`crate::bug_macros`] explains. If a
+//! bug needs more than one line of code, that code is in `machine.rs` or `migration.rs` in this
+//! folder.
+
+mod machine;
+mod migration;
 
 use crate::bug_macros::bugs;
 use crate::rsm::bugs as rsm;

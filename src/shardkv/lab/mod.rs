@@ -1,4 +1,4 @@
-//! Adapts the sharded store to the laboratory. Group 1 of a plan is the shard controller. Every
+//! Connects the sharded store to the simulator. Group 1 of a plan is the shard controller. Every
 //! other group of the plan is a replica group, and keeps its number.
 
 use super::bugs::Bug;
@@ -7,7 +7,7 @@ use super::migration::Timing;
 use super::operation::GroupQuery;
 use super::server_config::{GroupConfig, KINDS, MIGRATION_KINDS, digest_of_snapshot};
 use super::settings::GroupSettings;
-use super::write::GroupWrite;
+use super::store::write::GroupWrite;
 use crate::kvraft::lab::{only, to_calls, to_command, txn_reply, write_reply};
 use crate::kvraft::operation::KvCommand;
 use crate::operations;

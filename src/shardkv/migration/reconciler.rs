@@ -1,16 +1,16 @@
 //! All background work of a group's leader: it moves shards, and advances their clocks.
 
-use super::machine::ShardKv;
-use super::migration::Migration;
-use super::operation::GroupCommand;
-use crate::kvraft::ticker::Ticker;
+use super::Migration;
+use crate::kvraft::store::ticker::Ticker;
 use crate::rsm::Reconciler;
+use crate::shardkv::machine::ShardKv;
+use crate::shardkv::operation::GroupCommand;
 use crate::shardmaster::ShardId;
 use labrpc::Term;
 use std::task::Context;
 
 /// The reconciler of a group.
-pub(super) struct GroupReconciler {
+pub(in crate::shardkv) struct GroupReconciler {
     pub migration: Migration,
     pub ticker: Ticker<ShardId>,
 }

@@ -4,12 +4,12 @@ use super::Timing;
 use crate::rsm::{Request, Response, ServiceClerk};
 use crate::shardkv::bugs::bug;
 use crate::shardkv::machine::ShardKvMachine;
-use crate::shardkv::operation::{GroupAnswer, GroupQuery, GroupReply};
+use crate::shardkv::operation::{GroupAnswer, GroupCommand, GroupQuery, GroupReply};
 use crate::shardkv::server_config::MIGRATION_KINDS;
 use crate::shardkv::settings::{GroupSettings, MAX_PIECE};
 use crate::shardkv::shard::ShardSource;
-use crate::shardkv::write::GroupWrite;
-use crate::shardmaster::{self, ShardId, ShardMaster};
+use crate::shardkv::store::write::GroupWrite;
+use crate::shardmaster::{self, ConfigNum, ShardId, ShardMaster};
 use bytes::Bytes;
 use labrpc::{Env, Event, NodeId, Time};
 use std::time::Duration;
@@ -35,8 +35,20 @@ pub struct SourceClient {
 }
 
 impl SourceClient {
+    /// Fetches a piece of a shard, and returns the command that installs it in `config`.
+    pub(super) async fn fetch(
+        &mut self,
+        shard: ShardId,
+        config: ConfigNum,
+        offset: u64,
+    ) -> GroupCommand {
+        let (total, piece) = self.pull(shard, offset).await;
+        bug!(self, DeleteBeforeInstall => self.delete_early(shard, offset, total, &piece).await);
+        GroupCommand::InstallPiece { shard, config, offset, total, piece }
+    }
+
     /// Fetches a piece of a frozen shard. Also returns the size of the whole encoded shard.
-    pub async fn pull(&mut self, shard: ShardId, offset: u64) -> (u64, Bytes) {
+    async fn pull(&mut self, shard: ShardId, offset: u64) -> (u64, Bytes) {
         let query = GroupQuery::Pull {
             shard,
             config: self.source.config,
@@ -84,8 +96,10 @@ impl SourceClient {
             match self.clerk.apply_idempotent(command.clone()).await {
                 Ok((_, GroupReply::Changed(_))) => return,
                 Ok(_) => {}
-                Err(_) if bug!(self, DeletionPresumed) => return,
-                Err(_) => self.on_timeout().await,
+                Err(_) => {
+                    bug!(self, DeletionPresumed => return);
+                    self.on_timeout().await;
+                }
             }
             self.env.sleep(self.timing.backoff).await;
         }

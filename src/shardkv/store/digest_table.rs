@@ -6,13 +6,13 @@
 use std::collections::BTreeMap;
 
 /// A row of a [`DigestTable`].
-pub(super) trait Digested<K> {
+pub(crate) trait Digested<K> {
     /// A digest of the row and its key. Equal rows with equal keys have equal digests.
     fn digest(&self, key: &K) -> u64;
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct DigestTable<K, V> {
+pub(crate) struct DigestTable<K, V> {
     rows: BTreeMap<K, V>,
     /// The sum of the digests of all rows.
     sum: u64,

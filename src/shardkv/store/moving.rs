@@ -5,13 +5,13 @@
 //! encodes each piece on request. The new owner decodes each piece at once, into tables of its own.
 
 use super::digest_table::Digested;
-use super::operation::GroupAnswer;
-use super::settings::MAX_PIECE;
-use super::shard::{Shard, ShardSource};
 use crate::engine::stream::{Decoder, Encoder, Item};
 use crate::rsm::digest;
 use crate::rsm::machine::Malformed;
 use crate::rsm::snapshot_codec as codec;
+use crate::shardkv::operation::GroupAnswer;
+use crate::shardkv::settings::MAX_PIECE;
+use crate::shardkv::shard::{Shard, ShardSource};
 use crate::shardmaster::types::{ConfigNum, GroupId, ShardId};
 use labrpc::Tuning;
 use labrpc::settings;
@@ -24,7 +24,7 @@ const MAX_SEARCH: u64 = 4 << 20;
 
 /// A copy of a shard that a group has lost. It never changes.
 #[derive(Clone, Debug)]
-pub(super) struct Frozen {
+pub(crate) struct Frozen {
     /// The owner of the shard in the configuration in which this group lost it; `None` if that
     /// configuration gives the shard to no group. Later configurations do not change this field.
     pub to: Option<GroupId>,
@@ -65,7 +65,7 @@ impl Digested<(ShardId, ConfigNum)> for Frozen {
 
 /// A shard that a group is fetching.
 #[derive(Clone, Debug)]
-pub(super) struct Incoming {
+pub(crate) struct Incoming {
     pub source: ShardSource,
     /// The number of bytes of the encoded shard that have arrived.
     pub received: u64,
@@ -94,7 +94,8 @@ impl Incoming {
             }
         });
         if decoded.is_err() {
-            (self.content, self.decoder) = (None, None);
+            self.content = None;
+            self.decoder = None;
         }
     }
 

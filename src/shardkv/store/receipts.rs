@@ -8,12 +8,12 @@
 //!
 //! Receipts move with their shard, like sessions.
 
-use super::shard::Executed;
 use crate::kvraft::operation::{KvCommand, KvReply};
-use crate::kvraft::write::KvWrite;
+use crate::kvraft::store::write::KvWrite;
 use crate::rsm::digest;
 use crate::rsm::machine::Malformed;
 use crate::rsm::snapshot_codec as codec;
+use crate::shardkv::shard::Executed;
 use bytes::Bytes;
 use kvapi::TxnReply;
 use labrpc::settings;
@@ -49,7 +49,7 @@ pub struct Receipts {
     order: VecDeque<ReceiptId>,
     /// The sum of the digests of all receipts.
     sum: u64,
-    pub(super) tuning: Tuning,
+    pub(crate) tuning: Tuning,
 }
 
 impl Receipts {
@@ -59,7 +59,7 @@ impl Receipts {
         self.find_write(token, &command.clone().into())
     }
 
-    pub(super) fn find_write(&self, token: &Bytes, command: &KvWrite) -> Option<(Index, Executed)> {
+    pub(crate) fn find_write(&self, token: &Bytes, command: &KvWrite) -> Option<(Index, Executed)> {
         let receipt = self.table.get(&id(token, command))?;
         let mut executed = receipt.executed.clone();
         if receipt.command != digest::of(command) {
@@ -79,7 +79,7 @@ impl Receipts {
         self.record_write(token, &command.clone().into(), index, executed);
     }
 
-    pub(super) fn record_write(
+    pub(crate) fn record_write(
         &mut self,
         token: &Bytes,
         command: &KvWrite,

@@ -1,7 +1,7 @@
-//! The commands of a group as its servers and clerks work on them.
+//! The internal form of a group's commands.
 
 use super::receipts::MAX_TOKEN;
-use crate::kvraft::write::{KvWrite, within};
+use crate::kvraft::store::write::{KvWrite, within};
 use crate::rsm::machine::TooLarge;
 use crate::rsm::writes::LoggedWrite;
 use crate::shardmaster::types::{ConfigNum, ShardConfig, ShardId};
@@ -9,8 +9,8 @@ use bytes::Bytes;
 use kvapi::ClockTick;
 use serde::{Deserialize, Serialize};
 
-/// The successor of [`GroupCommand`](super::GroupCommand), which specifies the variants. Logs
-/// contain the position of a variant, so a new one goes last.
+/// The internal form of [`GroupCommand`](crate::shardkv::GroupCommand), which documents the
+/// variants. Logs contain the position of a variant, so a new one goes last.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum GroupWrite {
     Client(KvWrite),
@@ -24,7 +24,7 @@ pub enum GroupWrite {
 
 impl GroupWrite {
     /// The command of a client, with its token if it has one; `None` for the group's own commands.
-    pub(super) fn of_client(&self) -> Option<(&KvWrite, Option<&Bytes>)> {
+    pub(crate) fn of_client(&self) -> Option<(&KvWrite, Option<&Bytes>)> {
         match self {
             GroupWrite::Client(command) => Some((command, None)),
             GroupWrite::ClientOnce { token, command } => Some((command, Some(token))),

@@ -1,11 +1,11 @@
 //! What a group adds to transactions and expiry: the borders of its shards.
 
-use super::machine::ShardKv;
-use super::machine_tests::{Group, key};
-use super::operation::{GroupAnswer, GroupCommand, GroupQuery, GroupReply};
+use super::machine::{Group, key};
 use crate::kvraft::operation::KvCommand;
 use crate::rsm::machine::StateMachine;
 use crate::rsm::sessions::ApplyOutcome;
+use crate::shardkv::machine::ShardKv;
+use crate::shardkv::operation::{GroupAnswer, GroupCommand, GroupQuery, GroupReply};
 use crate::shardmaster::types::ShardId;
 use kvapi::{ClockTick, KeyGuard, OpKind, Ttl, Txn, TxnOp};
 

@@ -1,16 +1,16 @@
 //! The effect of each command on a group.
 
-#[cfg(feature = "zoo")]
-use super::bugs::Bug;
-use super::machine::ShardKv;
-use super::operation::{GroupAnswer, GroupCommand, GroupQuery, GroupReply};
-use super::receipts::MAX_TOKEN;
-use super::settings::GroupSettings;
-use super::shard::Executed;
 use crate::kvraft::operation as kv;
 use crate::rsm::machine::StateMachine;
 use crate::rsm::replica::through_snapshot;
 use crate::rsm::sessions::{ApplyOutcome, SessionId};
+#[cfg(feature = "zoo")]
+use crate::shardkv::bugs::Bug;
+use crate::shardkv::machine::ShardKv;
+use crate::shardkv::operation::{GroupAnswer, GroupCommand, GroupQuery, GroupReply};
+use crate::shardkv::settings::GroupSettings;
+use crate::shardkv::shard::Executed;
+use crate::shardkv::store::receipts::MAX_TOKEN;
 use crate::shardmaster::types::{ConfigNum, GroupId, ShardConfig, ShardId, shard_of};
 use bytes::Bytes;
 use labrpc::{Event, Index, NodeId, ShardChange};

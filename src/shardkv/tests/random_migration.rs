@@ -2,12 +2,12 @@
 //! acknowledged command may be lost, no command may be executed twice, and no old copy of a shard
 //! may remain.
 
-use super::bugs::Bug;
-use super::machine_tests::{Group, SHARDS, append, configuration, settings};
-use super::operation::{GroupAnswer, GroupCommand, GroupQuery, GroupReply};
-use super::settings::GroupSettings;
+use super::machine::{Group, SHARDS, append, configuration, settings};
 use crate::rsm::machine::StateMachine;
 use crate::rsm::sessions::{ApplyOutcome, SessionId};
+use crate::shardkv::bugs::Bug;
+use crate::shardkv::operation::{GroupAnswer, GroupCommand, GroupQuery, GroupReply};
+use crate::shardkv::settings::GroupSettings;
 use crate::shardmaster::types::{ShardConfig, ShardId};
 use labrpc::{Event, Rng, ShardChange};
 use std::collections::{BTreeMap, VecDeque};
@@ -129,7 +129,7 @@ impl SmallWorld {
         }
     }
 
-    /// The background work of a group's leader, as in [`super::migration`].
+    /// The background work of a group's leader, as in [`crate::shardkv::migration`].
     fn reconcile(&mut self, at: usize) {
         let bug = self.groups[at].settings.bug;
         let state = &self.groups[at].state;

@@ -1,7 +1,11 @@
 //! Bugs that can be planted in the shard controller.
 //!
-//! Each row describes one bug. See [`crate::bug_macros`] for the rules.
+//! Each entry below describes one bug, in the format that [`crate::bug_macros`] explains. If a
+//! bug needs more than one line of code, that code is in `machine.rs` in this folder.
 
+mod machine;
+
+pub(super) use self::machine::{assign_from_scratch, assign_in_hash_order};
 use crate::bug_macros::bugs;
 use crate::rsm::bugs as rsm;
 

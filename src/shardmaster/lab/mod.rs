@@ -1,4 +1,4 @@
-//! Adapts the shard controller to the laboratory.
+//! Connects the shard controller to the simulator.
 
 use super::bugs::Bug;
 use super::clerk::MasterClerk;

@@ -1,14 +1,14 @@
 //! Checks the controller against its specification, and restored snapshots against the original
 //! state. The same checks must detect the planted bugs of the state machine.
 
-use super::bugs::Bug;
-use super::machine::ShardMaster;
-use super::operation::{
+use crate::rsm::machine::StateMachine;
+use crate::shardmaster::bugs::Bug;
+use crate::shardmaster::machine::ShardMaster;
+use crate::shardmaster::operation::{
     MAX_GROUPS, MAX_GROUPS_AT_ONCE, MAX_SERVERS, MasterCommand, MasterQuery, MasterReply, Refusal,
 };
-use super::settings::{MAX_SHARDS, MasterSettings};
-use super::types::{ConfigNum, GroupId, ShardConfig, ShardId};
-use crate::rsm::machine::StateMachine;
+use crate::shardmaster::settings::{MAX_SHARDS, MasterSettings};
+use crate::shardmaster::types::{ConfigNum, GroupId, ShardConfig, ShardId};
 use labrpc::{Index, NodeId, Rng};
 use std::collections::BTreeSet;
 

@@ -1,0 +1,40 @@
+//! Lists the keys with a given prefix, one page at a time.
+
+use crate::kvraft::bugs;
+use crate::kvraft::machine::Kv;
+use crate::kvraft::operation::{KvAnswer, page_limits};
+use crate::rsm::bugs::bug;
+use bytes::Bytes;
+use std::ops::Bound;
+
+impl Kv {
+    /// The first entries whose keys have this prefix and, if `after` is given, come after that key.
+    pub(crate) fn scan(&self, prefix: &Bytes, after: Option<&Bytes>, limit: u64) -> KvAnswer {
+        let (max_items, max_bytes) = page_limits(&self.tuning);
+        let limit = limit.min(max_items) as usize;
+        bug!(self, ScanExceedsLimit => let limit = limit + 1);
+
+        let after = after.filter(|after| *after >= prefix);
+        let start = after.map_or(Bound::Included(prefix), Bound::Excluded);
+        bug!(self, ScanRepeatsLastKey => let start = Bound::Included(after.unwrap_or(prefix)));
+        bug!(self, ScanSkipsPrefixKey => let start = Bound::Excluded(after.unwrap_or(prefix)));
+
+        let mut items = Vec::new();
+        let mut size = 0;
+        for (key, slot) in self.map.range(start.cloned()) {
+            let has_prefix = key.starts_with(prefix);
+            bug!(self, ScanEndOverflows => let has_prefix = bugs::is_before_end(&key, prefix));
+            if !has_prefix {
+                break;
+            }
+            if items.len() >= limit || size >= max_bytes {
+                return KvAnswer::Entries { items, more: true };
+            }
+            size += key.len() + slot.value().len();
+            items.push((key, Bytes::copy_from_slice(slot.value())));
+        }
+        let more = false;
+        bug!(self, FullScanSaysMore => let more = items.len() >= limit);
+        KvAnswer::Entries { items, more }
+    }
+}

@@ -1,0 +1,100 @@
+//! Saves and loads a store, both for snapshots and for moving a shard to another group.
+
+use super::change_log::{ChangeLog, KindRef};
+use super::edits::Totals;
+use super::slot::Slot;
+use crate::engine::table::{AnyTable, RowValue};
+use crate::engine::types::TableId;
+use crate::kvraft::machine::Kv;
+use crate::rsm::machine::Malformed;
+use crate::rsm::snapshot_codec as codec;
+use bytes::Bytes;
+use std::ops::Bound;
+
+/// A key with its value, as [`Kv::decode_row`] returns it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct StoredKey {
+    pub value: Bytes,
+    pub flags: u32,
+    /// The remaining time to live; `None` if the key never expires.
+    pub ttl_millis: Option<u64>,
+}
+
+impl Kv {
+    /// Appends the state of the store, except for its rows.
+    pub(crate) fn save(&self, bytes: &mut Vec<u8>) {
+        codec::put(bytes, &(self.clock, self.totals, self.deadlines.first()));
+        self.changes.save(bytes);
+    }
+
+    /// The approximate number of bytes that [`Kv::save`] appends.
+    pub(crate) fn saved_size(&self) -> usize {
+        self.changes.saved_size()
+    }
+
+    /// Reads into an empty store what [`Kv::save`] has appended.
+    pub(crate) fn load(mut self, mut bytes: &[u8]) -> Result<Kv, Malformed> {
+        let first;
+        (self.clock, self.totals, first) = codec::take(&mut bytes)?;
+        self.deadlines.restore_first(first);
+        self.changes = ChangeLog::load(&mut bytes)?;
+        if bytes.is_empty() { Ok(self) } else { Err(Malformed) }
+    }
+
+    /// The encoded slots from this key on.
+    pub(crate) fn rows(&self, from: Bytes) -> impl Iterator<Item = (Bytes, Bytes)> {
+        self.map.encoded(Bound::Included(from))
+    }
+
+    /// The size of all [`Kv::rows`] in a stream.
+    pub(crate) fn size_of_rows(&self) -> u64 {
+        self.totals.bytes
+    }
+
+    /// The approximate size of the changes that the store keeps for watchers.
+    pub(crate) fn size_of_changes(&self) -> u64 {
+        self.changes.size()
+    }
+
+    /// Prepares a loaded store whose rows are not in this engine, for [`Kv::insert_row`].
+    pub(crate) fn forget_rows(&mut self) {
+        self.totals = Totals::default();
+        self.deadlines.restore_first(None);
+    }
+
+    /// Adds one of the [`Kv::rows`] of another store.
+    pub(crate) fn insert_row(&mut self, key: &[u8], row: &[u8]) -> Result<(), Malformed> {
+        let (key, slot) = (Bytes::copy_from_slice(key), Slot::decode(row)?);
+        if slot.version == 0 || self.map.get(&key).is_some() {
+            return Err(Malformed);
+        }
+        self.edit(&key, |empty| *empty = slot);
+        Ok(())
+    }
+
+    /// Adds a key that another store has written `version` times. Watchers see no change.
+    pub(crate) fn import(&mut self, key: &Bytes, value: &[u8], version: u64) {
+        self.changes.record(key, version, KindRef::Touch, 0);
+        let revision = self.changes.revision();
+        self.edit(key, |slot| {
+            slot.replace(value);
+            slot.version = version;
+            slot.revision = revision;
+            slot.value_revision = revision;
+        });
+    }
+
+    /// Decodes a row of a checkpoint. Returns `None` if the row is not one of this store's keys.
+    ///
+    /// # Errors
+    /// [`Malformed`].
+    pub fn decode_row(&self, table: TableId, row: &[u8]) -> Result<Option<StoredKey>, Malformed> {
+        if table != self.map.id() {
+            return Ok(None);
+        }
+        let slot = Slot::decode(row)?;
+        let ttl_millis = slot.deadline.map(|deadline| self.remaining_millis(deadline));
+        let value = Bytes::copy_from_slice(slot.value());
+        Ok(Some(StoredKey { value, flags: slot.flags, ttl_millis }))
+    }
+}

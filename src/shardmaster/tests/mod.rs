@@ -1,0 +1,3 @@
+//! Unit tests of the controller's state machine, without Raft.
+
+mod machine;
