@@ -16,7 +16,7 @@ use super::store::write::GroupWrite;
 use crate::compat::commands::to_query;
 use crate::kvraft;
 use crate::kvraft::store::write::{KvWrite, check_batch, first_key};
-use crate::rsm::clerk::{MAX_BACKOFF_FACTOR, lack_of_room};
+use crate::rsm::clerk::{MAX_BACKOFF_FACTOR, out_of_space};
 use crate::rsm::{
     self, Consistency, Failure, ReplicaAnswer, Request, Response, RetryPolicy, SessionId,
     Staleness, StateMachine,
@@ -174,12 +174,12 @@ impl Clerk {
         let request = Request::Operate { session, seq: self.seq, command };
         let mut answer = self.request(target(), &request, deadline).await?;
         if let Some((cancel, refusal)) =
-            lack_of_room::cancellation::<ShardKvMachine>(&request, &answer.1)
+            out_of_space::cancellation::<ShardKvMachine>(&request, &answer.1)
         {
             self.was_refused = true;
             let cancelled = Box::pin(self.request(target(), &cancel, deadline)).await;
             let (group, response) = cancelled.or(Err(Failure::Unknown))?;
-            answer = (group, lack_of_room::outcome::<ShardKvMachine>(response, refusal));
+            answer = (group, out_of_space::outcome::<ShardKvMachine>(response, refusal));
         }
         match answer {
             (_, Response::Done { index, reply: GroupReply::Done(Executed { group, reply }) }) => {
