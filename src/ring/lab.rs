@@ -26,7 +26,7 @@ use sim_model::system::ring::{
     KeyState, LWW_PREFIX, MemberState, RingClient, RingKnobs, RingProbe, RingQuorums, RingSetup,
     RingState, RingStep, RingSystem, WriteOutcome,
 };
-use sim_model::system::{BugInfo, MessageClass};
+use sim_model::system::{BugInfo, MessageClass, SystemOptions};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -203,13 +203,15 @@ impl RingSystem for ShardlabRing {
         }
     }
 
-    fn survives_fork(&self) -> bool {
-        true
+    fn options(&self) -> SystemOptions {
+        let mut options = SystemOptions::default();
+        options.survives_fork = true;
+        options.supported_settings =
+            sim_model::plan::SETTINGS.iter().map(|setting| setting.name).collect();
+        options
     }
 
-    fn supported_settings(&self) -> Vec<&'static str> {
-        sim_model::plan::SETTINGS.iter().map(|setting| setting.name).collect()
-    }
+    sim_model::internal::released_option_methods!(RingSystem);
 
     fn bugs(&self) -> Vec<BugInfo> {
         [Bug::cards(Bug::ALL), crate::bugs::cards("ring")].concat()

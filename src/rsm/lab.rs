@@ -27,7 +27,7 @@ use sim_model::system::controller::ControllerSystem;
 use sim_model::system::kv::{CallError, ClerkReply, KvSystem, ReplicaReply};
 use sim_model::system::{
     Booted, BugInfo, Capabilities, DiskTracker, MessageClass, MessageSummary, PeerSetup, RaftPeer,
-    Recovered, ServiceEvent, ServiceObserver, SystemUnderTest,
+    Recovered, ServiceEvent, ServiceObserver, SystemOptions, SystemUnderTest,
 };
 use std::sync::Arc;
 use std::time::Duration;
@@ -114,10 +114,6 @@ impl<S: LabService> SystemUnderTest for SimAdapter<S> {
             .collect()
     }
 
-    fn decodes_messages(&self) -> bool {
-        true
-    }
-
     fn decode(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<MessageSummary> {
         let others = [S::CLIENT_KINDS, S::GROUP_KINDS, &[EXPORT, ADMIN, ROOM]];
         let is_raft = !others.iter().any(|kinds| kinds.contains(&kind));
@@ -142,12 +138,20 @@ impl<S: LabService> SystemUnderTest for SimAdapter<S> {
         }
     }
 
-    fn capabilities(&self) -> Capabilities {
-        let (groups, transactions) = (S::HAS_GROUPS, self.as_kv().is_some());
-        let raft = ShardlabRaft.capabilities();
-        let (own_state, snapshot_digests, engines) = (true, true, true);
-        Capabilities { own_state, snapshot_digests, engines, groups, transactions, ..raft }
+    fn options(&self) -> SystemOptions {
+        let mut options = ShardlabRaft.options();
+        options.capabilities = Capabilities {
+            own_state: true,
+            snapshot_digests: true,
+            engines: true,
+            groups: S::HAS_GROUPS,
+            transactions: self.as_kv().is_some(),
+            ..options.capabilities
+        };
+        options
     }
+
+    sim_model::internal::released_option_methods!(SystemUnderTest);
 
     fn digest_of_snapshot(&self, content: &[u8]) -> Option<u64> {
         S::digest_of_snapshot(content).ok()
@@ -159,14 +163,6 @@ impl<S: LabService> SystemUnderTest for SimAdapter<S> {
 
     fn as_controller(&self) -> Option<&dyn ControllerSystem> {
         self.0.as_controller()
-    }
-
-    fn survives_fork(&self) -> bool {
-        true
-    }
-
-    fn supported_settings(&self) -> Vec<&'static str> {
-        ShardlabRaft.supported_settings()
     }
 
     fn bugs(&self) -> Vec<BugInfo> {

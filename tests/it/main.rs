@@ -43,6 +43,7 @@ mod shardmaster_basic;
 mod shardmaster_rebalance;
 mod slow_transfers;
 mod swarms;
+mod system_options;
 mod triggers;
 mod world;
 

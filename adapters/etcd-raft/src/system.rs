@@ -4,7 +4,7 @@ use crate::{server, settings, wire};
 use futures::future::BoxFuture;
 use sim::internal::UserProgram;
 use sim::prelude::*;
-use sim::system::{Dialect, Difference, OwnSetting};
+use sim::system::{Dialect, Difference, SystemOptions};
 use sim_go_library::internal::LibraryNode;
 use sim_library::RaftLibrary;
 
@@ -21,8 +21,9 @@ impl RaftLibrary for EtcdRaft {
         self.0.program()
     }
 
-    fn capabilities(&self) -> Capabilities {
-        Capabilities {
+    fn options(&self) -> SystemOptions {
+        let mut options = SystemOptions::default();
+        options.capabilities = Capabilities {
             snapshots: true,
             pre_vote: true,
             check_quorum: true,
@@ -32,20 +33,20 @@ impl RaftLibrary for EtcdRaft {
             own_state: true,
             membership: true,
             ..Capabilities::default()
-        }
-    }
-
-    fn dialect(&self) -> Dialect {
+        };
         let dialect = Dialect::default()
             .with(Difference::JointConsensus, "`raftpb.ConfChangeV2`")
             .with(Difference::MembersWhenApplied, "`README.md`, Implementation notes")
             .with(Difference::RepliesWaitForDisk, "`Ready.Messages`")
             .with(Difference::TransferRestartsTimer, "`MsgTransferLeader` in `stepLeader`")
             .with(Difference::PreVoteIgnoresLeader, "`inLease` in `raft.Step`");
-        match self.0.has("async") {
+        options.dialect = match self.0.has("async") {
             true => dialect.with(Difference::AsksBeforeOwnTerm, "`raft.send`"),
             false => dialect.with(Difference::SoleVoterLeadsAtOnce, "`raft.campaign`"),
-        }
+        };
+        options.own_settings = settings::ALL;
+        options.survives_fork = true;
+        options
     }
 
     /// The library has no options for these knobs, and the checks must know what it does.
@@ -61,14 +62,6 @@ impl RaftLibrary for EtcdRaft {
 
     fn checkers(&self, _: &Plan) -> Vec<Box<dyn RunChecker>> {
         vec![self.0.checker()]
-    }
-
-    fn own_settings(&self) -> &'static [OwnSetting] {
-        settings::ALL
-    }
-
-    fn survives_fork(&self) -> bool {
-        true
     }
 
     fn kinds(&self, class: MessageClass) -> &'static [Kind] {

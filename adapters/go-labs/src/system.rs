@@ -9,8 +9,8 @@ use futures::future::BoxFuture;
 use sim::internal::{LockPlace, UserProgram};
 use sim::oracle::Violation;
 use sim::prelude::*;
-use sim::system::Wording;
 use sim::system::black_box::BlackBox;
+use sim::system::{SystemOptions, Wording};
 use sim_wasm::internal::DATA_RACE;
 use sim_wasm::{GUEST_CHECKS, GuestModule};
 use std::sync::Arc;
@@ -92,11 +92,6 @@ impl SystemUnderTest for GoSystem {
         Ok(Recovered::default())
     }
 
-    /// A black box has no checks that would need its disks.
-    fn reads_disks(&self) -> bool {
-        self.services.is_some()
-    }
-
     fn describe(&self, _: Kind, direction: Direction, body: &[u8]) -> Option<String> {
         gob::describe(if direction == Direction::Reply { body } else { split_request(body).1 })
     }
@@ -111,20 +106,23 @@ impl SystemUnderTest for GoSystem {
         self.part.program.kinds(class)
     }
 
-    fn capabilities(&self) -> Capabilities {
-        let (snapshots, groups) = (self.part.name == "3D", self.services.is_some());
-        Capabilities { snapshots, groups, ..Capabilities::default() }
+    fn options(&self) -> SystemOptions {
+        let mut options = SystemOptions::default();
+        // A black box has no checks that would need its disks.
+        options.reads_disks = self.services.is_some();
+        options.capabilities.snapshots = self.part.name == "3D";
+        options.capabilities.groups = self.services.is_some();
+        options.survives_fork = true;
+        options
     }
+
+    sim::internal::released_option_methods!(SystemUnderTest);
 
     fn adapt_plan(&self, plan: &mut Plan) {
         match &self.services {
             Some(services) => services.adapt_plan(plan),
             None => raft::plans::adapt(plan),
         }
-    }
-
-    fn survives_fork(&self) -> bool {
-        true
     }
 
     fn module(&self) -> Option<&str> {

@@ -4,7 +4,7 @@ use crate::{server, settings, wire};
 use futures::future::BoxFuture;
 use sim::internal::UserProgram;
 use sim::prelude::*;
-use sim::system::{Dialect, Difference, OwnSetting};
+use sim::system::{Dialect, Difference, SystemOptions};
 use sim_go_library::internal::LibraryNode;
 use sim_library::RaftLibrary;
 
@@ -25,8 +25,9 @@ impl RaftLibrary for Hashicorp {
         self.node.program()
     }
 
-    fn capabilities(&self) -> Capabilities {
-        Capabilities {
+    fn options(&self) -> SystemOptions {
+        let mut options = SystemOptions::default();
+        options.capabilities = Capabilities {
             snapshots: true,
             check_quorum: true,
             pre_vote: self.has_pre_vote,
@@ -36,11 +37,8 @@ impl RaftLibrary for Hashicorp {
             own_state: true,
             membership: true,
             ..Capabilities::default()
-        }
-    }
-
-    /// Release 1.1.2 lacks `docs/divergence.md`. Commit 5297629 of hashicorp/raft has added it.
-    fn dialect(&self) -> Dialect {
+        };
+        // Release 1.1.2 lacks `docs/divergence.md`. Commit 5297629 of hashicorp/raft has added it.
         let lease =
             "`docs/divergence.md` at 5297629, Rejecting votes when there's already a leader";
         let dialect = Dialect::default()
@@ -55,10 +53,13 @@ impl RaftLibrary for Hashicorp {
             .with(Difference::MembersWhenStored, "`Raft.appendConfigurationEntry`")
             .with(Difference::RejectionKeepsTimer, "`Raft.appendEntries`")
             .with(Difference::TimeoutNowWithoutTerm, "`TimeoutNowRequest`");
-        match self.has_pre_vote {
+        options.dialect = match self.has_pre_vote {
             true => dialect.with(Difference::PreVoteForOwnLeader, "`Raft.requestPreVote`"),
             false => dialect,
-        }
+        };
+        options.own_settings = settings::ALL;
+        options.survives_fork = true;
+        options
     }
 
     /// The library has no options for these knobs, and the checks must know what it does.
@@ -74,14 +75,6 @@ impl RaftLibrary for Hashicorp {
 
     fn checkers(&self, _: &Plan) -> Vec<Box<dyn RunChecker>> {
         vec![self.node.checker()]
-    }
-
-    fn own_settings(&self) -> &'static [OwnSetting] {
-        settings::ALL
-    }
-
-    fn survives_fork(&self) -> bool {
-        true
     }
 
     fn kinds(&self, class: MessageClass) -> &'static [Kind] {

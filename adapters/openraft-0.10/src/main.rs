@@ -12,7 +12,7 @@ mod wire;
 
 use futures::future::BoxFuture;
 use sim::prelude::*;
-use sim::system::{Dialect, Difference, OwnSetting};
+use sim::system::{Dialect, Difference, SystemOptions};
 use sim_library::RaftLibrary;
 
 #[global_allocator]
@@ -31,8 +31,9 @@ impl RaftLibrary for OpenraftTen {
         Box::pin(server::boot(env, setup))
     }
 
-    fn capabilities(&self) -> Capabilities {
-        Capabilities {
+    fn options(&self) -> SystemOptions {
+        let mut options = SystemOptions::default();
+        options.capabilities = Capabilities {
             snapshots: true,
             pre_vote: true,
             transfer: true,
@@ -41,11 +42,8 @@ impl RaftLibrary for OpenraftTen {
             own_state: true,
             membership: true,
             ..Capabilities::default()
-        }
-    }
-
-    fn dialect(&self) -> Dialect {
-        Dialect::default()
+        };
+        options.dialect = Dialect::default()
             .with(Difference::JointConsensus, "`docs::data::extended_membership`")
             .with(Difference::LogStartsAtZero, "`docs::cluster_control::cluster_formation`")
             .with(
@@ -64,15 +62,13 @@ impl RaftLibrary for OpenraftTen {
             .with(Difference::TransferIsFinal, "`Engine::elect_if_due`")
             .with(Difference::LeaderAdoptsCommit, "`IOState::calculate_local_committed`")
             .with(Difference::RepliesWaitForDisk, "`Command::Respond`")
-            .with(Difference::OverlappingChanges, "`RaftMembership::supports_direct_transition_to`")
-    }
-
-    fn own_settings(&self) -> &'static [OwnSetting] {
-        settings::ALL
-    }
-
-    fn survives_fork(&self) -> bool {
-        true
+            .with(
+                Difference::OverlappingChanges,
+                "`RaftMembership::supports_direct_transition_to`",
+            );
+        options.own_settings = settings::ALL;
+        options.survives_fork = true;
+        options
     }
 
     fn kinds(&self, class: MessageClass) -> &'static [Kind] {

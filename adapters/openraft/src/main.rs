@@ -12,7 +12,7 @@ mod wire;
 
 use futures::future::BoxFuture;
 use sim::prelude::*;
-use sim::system::{Dialect, Difference, OwnSetting};
+use sim::system::{Dialect, Difference, SystemOptions};
 use sim_library::RaftLibrary;
 
 #[global_allocator]
@@ -31,19 +31,17 @@ impl RaftLibrary for Openraft {
         Box::pin(server::boot(env, setup))
     }
 
-    fn capabilities(&self) -> Capabilities {
-        Capabilities {
+    fn options(&self) -> SystemOptions {
+        let mut options = SystemOptions::default();
+        options.capabilities = Capabilities {
             snapshots: true,
             noop: true,
             reads: true,
             own_state: true,
             membership: true,
             ..Capabilities::default()
-        }
-    }
-
-    fn dialect(&self) -> Dialect {
-        Dialect::default()
+        };
+        options.dialect = Dialect::default()
             .with(Difference::JointConsensus, "`docs::data::extended_membership`")
             .with(Difference::LogStartsAtZero, "`docs::cluster_control::cluster_formation`")
             .with(
@@ -58,15 +56,10 @@ impl RaftLibrary for Openraft {
             )
             .with(Difference::LeaseRefusesVotes, "`docs::protocol::replication::leader_lease`")
             .with(Difference::QueuedRequests, "`docs::internal::threading`")
-            .with(Difference::RefusalKeepsTerm, "`Engine::handle_vote_req`")
-    }
-
-    fn own_settings(&self) -> &'static [OwnSetting] {
-        settings::ALL
-    }
-
-    fn survives_fork(&self) -> bool {
-        true
+            .with(Difference::RefusalKeepsTerm, "`Engine::handle_vote_req`");
+        options.own_settings = settings::ALL;
+        options.survives_fork = true;
+        options
     }
 
     fn kinds(&self, class: MessageClass) -> &'static [Kind] {

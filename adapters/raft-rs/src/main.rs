@@ -10,7 +10,7 @@ mod wire;
 
 use futures::future::BoxFuture;
 use sim::prelude::*;
-use sim::system::{Dialect, Difference, OwnSetting};
+use sim::system::{Dialect, Difference, SystemOptions};
 use sim_library::RaftLibrary;
 
 #[global_allocator]
@@ -29,8 +29,9 @@ impl RaftLibrary for RaftRs {
         Box::pin(server::boot(env, setup))
     }
 
-    fn capabilities(&self) -> Capabilities {
-        Capabilities {
+    fn options(&self) -> SystemOptions {
+        let mut options = SystemOptions::default();
+        options.capabilities = Capabilities {
             snapshots: true,
             pre_vote: true,
             check_quorum: true,
@@ -40,11 +41,8 @@ impl RaftLibrary for RaftRs {
             own_state: true,
             membership: true,
             ..Capabilities::default()
-        }
-    }
-
-    fn dialect(&self) -> Dialect {
-        Dialect::default()
+        };
+        options.dialect = Dialect::default()
             .with(
                 Difference::JointConsensus,
                 "the crate's documentation, Arbitrary Membership Changes",
@@ -53,11 +51,9 @@ impl RaftLibrary for RaftRs {
             .with(Difference::RepliesWaitForDisk, "`Ready::persisted_messages`")
             .with(Difference::TransferRestartsTimer, "`Raft::handle_transfer_leader`")
             .with(Difference::SoleVoterLeadsAtOnce, "`Raft::campaign`")
-            .with(Difference::PreVoteIgnoresLeader, "`in_lease` in `Raft::step`")
-    }
-
-    fn own_settings(&self) -> &'static [OwnSetting] {
-        settings::ALL
+            .with(Difference::PreVoteIgnoresLeader, "`in_lease` in `Raft::step`");
+        options.own_settings = settings::ALL;
+        options
     }
 
     fn kinds(&self, class: MessageClass) -> &'static [Kind] {

@@ -17,7 +17,7 @@ use sim::oracle::CheckInfo;
 use sim::plan::Plan;
 use sim::scenario::Suite;
 use sim::system::black_box::{BlackBox, BlackBoxRun, BlackBoxUnderTest, LeaderProbe, Referee};
-use sim::system::{BugInfo, MessageClass, MessageSummary};
+use sim::system::{BugInfo, MessageClass, MessageSummary, SystemOptions};
 use std::sync::Arc;
 
 /// The suite of one part of a lab.
@@ -40,13 +40,14 @@ impl BlackBox for SubmittedLab {
         self.under_test.part
     }
 
-    fn survives_fork(&self) -> bool {
-        true
+    fn options(&self) -> SystemOptions {
+        let mut options = SystemOptions::default();
+        options.survives_fork = true;
+        options.has_short_steps = true;
+        options
     }
 
-    fn has_short_steps(&self) -> bool {
-        true
-    }
+    sim::internal::released_option_methods!(BlackBox);
 
     fn wording(&self) -> Option<&dyn sim::system::Wording> {
         Some(&self.under_test)

@@ -10,10 +10,10 @@ use sim::internal::{LockPlace, UserProgram};
 use sim::oracle::CheckInfo;
 use sim::plan::Plan;
 use sim::scenario::Suite;
-use sim::system::ServiceObserver;
 use sim::system::black_box::{
     BlackBox, BlackBoxClient, BlackBoxRun, BlackBoxUnderTest, LeaderProbe, Referee,
 };
+use sim::system::{ServiceObserver, SystemOptions};
 use sim_streams::internal::{LoadChecks, ServerClient, ServerLoad, StreamHost, plans, requests};
 use sim_wasm::GuestSetup;
 use sim_wasm::internal::GuestMachine;
@@ -86,9 +86,13 @@ impl BlackBox for ServerSystem {
         Some(self)
     }
 
-    fn survives_fork(&self) -> bool {
-        true
+    fn options(&self) -> SystemOptions {
+        let mut options = SystemOptions::default();
+        options.survives_fork = true;
+        options
     }
+
+    sim::internal::released_option_methods!(BlackBox);
 }
 
 impl UserProgram for ServerSystem {

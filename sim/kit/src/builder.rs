@@ -66,19 +66,20 @@ impl PlanBuilder {
     /// A builder for one scenario and seed.
     pub fn new(name: &'static str, seed: u64, system: &dyn SystemUnderTest) -> PlanBuilder {
         let front_end = front_end(system);
+        let options = system.options();
         PlanBuilder {
             name,
             seed,
             rng: Plan::rng(name, seed),
-            abilities: system.capabilities(),
-            dialect: system.dialect(),
+            abilities: options.capabilities,
+            dialect: options.dialect,
             knows_replies: Requirement::ReplyKinds.is_met(system),
             knows_requests: Requirement::RequestKinds.is_met(system),
             classes: MessageClass::ALL
                 .into_iter()
                 .filter(|it| !system.kinds(*it).is_empty())
                 .collect(),
-            settings: system.supported_settings(),
+            settings: options.supported_settings,
             has_extended_ops: system.as_kv().is_some_and(|kv| kv.has_extended_ops()),
             ring: front_end.key_placement(),
             ring_abilities: front_end.ring_capabilities(),

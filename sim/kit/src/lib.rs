@@ -85,7 +85,7 @@ pub enum Requirement {
 
 impl Requirement {
     fn is_met(self, system: &dyn SystemUnderTest) -> bool {
-        let abilities = system.capabilities();
+        let abilities = system.options().capabilities;
         let ring = || front_end(system).ring_capabilities();
         let names = |class: MessageClass| !system.kinds(class).is_empty();
         let names_snapshot = |class: MessageClass| !abilities.snapshots || names(class);
@@ -299,7 +299,8 @@ impl Suite {
         if builder.dialect.has(Difference::LeaseRefusesVotes) && !builder.abilities.check_quorum {
             plan.knobs.pre_vote |= std::mem::take(&mut plan.knobs.check_quorum);
         }
-        for setting in self.system.own_settings() {
+        let own_settings = self.system.options().own_settings;
+        for setting in own_settings {
             let value = *builder.separate_rng(setting.name).pick(setting.values);
             if scenario.origin == Origin::Swarm && value != setting.values[0] {
                 plan.set(setting.name, value);
@@ -313,7 +314,7 @@ impl Suite {
         let program = self.system.program();
         let lock_delays = program.map_or(Vec::new(), |it| lock_delays::draw(&builder, &plan, it));
         let spec = RunSpec { module, lock_delays, ..builder.spec.with_plan(plan) };
-        if let Err(why) = spec.check_own_settings(self.system.own_settings()) {
+        if let Err(why) = spec.check_own_settings(own_settings) {
             panic!("the scenario `{}` is invalid: {why}", scenario.name);
         }
         spec
@@ -326,7 +327,7 @@ impl Suite {
     pub fn check_fit(&self, plan: &Plan) -> Result<(), String> {
         let front_end = front_end(&*self.system);
         front_end.check_services(self.name, plan)?;
-        plan.check_own_settings(self.system.own_settings())?;
+        plan.check_own_settings(self.system.options().own_settings)?;
         front_end.check_plan(plan)
     }
 

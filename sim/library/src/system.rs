@@ -10,7 +10,7 @@ use sim_model::plan::Plan;
 use sim_model::system::kv::KvSystem;
 use sim_model::system::{
     Booted, Capabilities, Dialect, DiskTracker, MessageClass, MessageSummary, OwnSetting,
-    PeerSetup, Recovered, RunChecker, SystemUnderTest,
+    PeerSetup, Recovered, RunChecker, SystemOptions, SystemUnderTest,
 };
 use sim_scenarios::Suite;
 use std::sync::Arc;
@@ -25,9 +25,22 @@ pub trait RaftLibrary: Send + Sync + 'static {
 
     fn boot(&self, env: Env, setup: PeerSetup) -> BoxFuture<'static, Result<Booted, String>>;
 
-    fn capabilities(&self) -> Capabilities;
+    fn options(&self) -> SystemOptions {
+        let mut options = SystemOptions::default();
+        options.capabilities = self.capabilities();
+        options.dialect = self.dialect();
+        options.own_settings = self.own_settings();
+        options.survives_fork = self.survives_fork();
+        options
+    }
 
-    fn dialect(&self) -> Dialect;
+    fn capabilities(&self) -> Capabilities {
+        Capabilities::default()
+    }
+
+    fn dialect(&self) -> Dialect {
+        Dialect::default()
+    }
 
     fn kinds(&self, class: MessageClass) -> &'static [Kind];
 
@@ -82,10 +95,6 @@ impl<L: RaftLibrary> SystemUnderTest for WithStore<L> {
         L::SUITES[usize::from(self.has_clerks)]
     }
 
-    fn supported_settings(&self) -> Vec<&'static str> {
-        vec![settings::LOG_REWRITE_BYTES.name]
-    }
-
     fn as_kv(&self) -> Option<&dyn KvSystem> {
         self.has_clerks.then_some(&KvClerks)
     }
@@ -103,10 +112,6 @@ impl<L: RaftLibrary> SystemUnderTest for WithStore<L> {
             MessageClass::ClientRequest | MessageClass::ClientReply => &[CLIENT],
             _ => self.library.kinds(class),
         }
-    }
-
-    fn decodes_messages(&self) -> bool {
-        true
     }
 
     fn decode(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<MessageSummary> {
@@ -128,21 +133,14 @@ impl<L: RaftLibrary> SystemUnderTest for WithStore<L> {
         self.library.boot(env, setup)
     }
 
-    fn capabilities(&self) -> Capabilities {
-        self.library.capabilities()
+    fn options(&self) -> SystemOptions {
+        let mut options = self.library.options();
+        options.decodes_messages = true;
+        options.supported_settings.push(settings::LOG_REWRITE_BYTES.name);
+        options
     }
 
-    fn dialect(&self) -> Dialect {
-        self.library.dialect()
-    }
-
-    fn own_settings(&self) -> &'static [OwnSetting] {
-        self.library.own_settings()
-    }
-
-    fn survives_fork(&self) -> bool {
-        self.library.survives_fork()
-    }
+    sim_model::internal::released_option_methods!(SystemUnderTest);
 
     fn adapt_plan(&self, plan: &mut Plan) {
         self.library.adapt_plan(plan);

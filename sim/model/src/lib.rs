@@ -27,6 +27,7 @@ pub mod internal {
     pub use crate::plan::pipeline::{Pipeline, PipelineStep};
     pub use crate::plan::spec::NEWEST_FORMAT;
     pub use crate::plan::spec::RunSpec;
+    pub use crate::released_option_methods;
     pub use crate::system::code::{CodeAct, CodeEvent, CodeObserver, CodeRemark};
     pub use crate::system::logged_call::LoggedCall;
     pub use crate::system::operated_cluster::{

@@ -54,7 +54,7 @@ fn run_and_report(
     fork: Option<(RunFork, Option<ForkChoice>)>,
 ) -> RunReport {
     let plan = &spec.plan;
-    let mut omitted = system.inapplicable_checks();
+    let mut omitted = system.options().inapplicable_checks();
     omitted.retain(|check| !plan.disables(check));
     let mut restricted = spec.clone();
     let renamed = system.wording().into_iter().flat_map(|it| it.renamed_checks());
@@ -88,7 +88,7 @@ fn simulate(
         observer: Box::new(Monitor(monitor)),
     };
     run(setup, move |lab| async move {
-        lab.tune(spec.tuning(system.own_settings()));
+        lab.tune(spec.tuning(system.options().own_settings));
         if record != Record::Nothing {
             lab.trace_activity();
         }

@@ -95,7 +95,7 @@ pub fn run_worker(suites: &[Suite]) -> bool {
         let report = match task.watch {
             None => run_spec(system, &spec, record),
             Some(TaskWatch { limit, width, expects_crash }) => {
-                let limits = HangLimits::of(limit, system.has_short_steps());
+                let limits = HangLimits::of(limit, system.options().has_short_steps);
                 let limits = HangLimits { reports_crash: expects_crash, on_progress, ..limits };
                 let run = WatchedRun { system, spec: &spec, limits };
                 match run.execute(record) {

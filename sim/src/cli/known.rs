@@ -27,7 +27,8 @@ impl KnownArgs {
         let (mut all, checks) = (Vec::new(), suggest::check_names(suites));
         let mut add = |text: &str, place: &str| {
             let signature = parse(text, &checks).map_err(|why| Usage(format!("{place}: {why}")))?;
-            let own = suites.iter().flat_map(|it| it.system.own_settings()).map(|it| it.name);
+            let own =
+                suites.iter().flat_map(|it| it.system.options().own_settings).map(|it| it.name);
             if let Some(name) =
                 signature.setting.as_deref().filter(|it| !own.clone().any(|name| name == *it))
             {

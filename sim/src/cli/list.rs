@@ -138,9 +138,9 @@ fn checks(suites: &[Suite]) {
             card.id, card.property, "", card.source
         ));
     }
-    for suite in suites.iter().filter(|suite| !suite.system.dialect().rules().is_empty()) {
+    for suite in suites.iter().filter(|suite| !suite.system.options().dialect.rules().is_empty()) {
         show(format_args!("\n{} declares other rules than those of the thesis:\n", suite.name));
-        for (rule, source) in suite.system.dialect().rules() {
+        for (rule, source) in suite.system.options().dialect.rules() {
             show(format_args!("  {rule}\n    {source}\n"));
         }
     }
@@ -150,10 +150,11 @@ fn checks(suites: &[Suite]) {
 fn settings(suites: &[Suite]) -> BTreeMap<&'static str, (String, &'static str)> {
     let mut all = BTreeMap::new();
     for Suite { system, .. } in suites {
-        for it in SETTINGS.iter().filter(|it| system.supported_settings().contains(&it.name)) {
+        let options = system.options();
+        for it in SETTINGS.iter().filter(|it| options.supported_settings.contains(&it.name)) {
             all.insert(it.name, (format!("{} to {}", it.range.start(), it.range.end()), it.about));
         }
-        for it in system.own_settings() {
+        for it in options.own_settings {
             let values = format!("{:?}, default {}", BTreeSet::from_iter(it.values), it.values[0]);
             all.insert(it.name, (values, it.about));
         }

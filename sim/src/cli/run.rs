@@ -222,7 +222,7 @@ pub(super) fn run_campaign(
     let options = options(common, default_failures)?;
     let place = RunPlace::Workers(HangPolicy {
         stops: common.max_failures.is_none()
-            && suites_of(suites, chosen).iter().all(|suite| suite.system.has_short_steps()),
+            && suites_of(suites, chosen).iter().all(|suite| suite.system.options().has_short_steps),
         screen: plain_screen(),
     });
     let rules = CampaignRules {

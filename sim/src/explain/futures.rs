@@ -80,7 +80,7 @@ impl<'a> Futures<'a> {
         self.count += forks.len();
         let past = |it: &RunFork| (it.fork.after, it.redraws_plan);
         let is_shared = cfg!(target_os = "linux")
-            && self.system.survives_fork()
+            && self.system.options().survives_fork
             && forks.len() > 2
             && forks.iter().all(|it| it.fork.after >= WORTH_SHARING && past(it) == past(&forks[0]));
         let ends = self.ends(forks, if is_shared { self.share_past(forks) } else { Vec::new() })?;

@@ -28,7 +28,8 @@ use serde::Deserialize;
 use sim_model::plan::Knobs;
 use sim_model::system::{
     ApplyMsg, Booted, BugInfo, Capabilities, DiskPart, DiskSummary, DiskTracker, DurableChange,
-    MessageClass, MessageSummary, PeerSetup, RaftPeer, Recovered, SystemUnderTest, append_changes,
+    MessageClass, MessageSummary, PeerSetup, RaftPeer, Recovered, SystemOptions, SystemUnderTest,
+    append_changes,
 };
 use std::error::Error;
 use std::pin::Pin;
@@ -110,10 +111,6 @@ impl SystemUnderTest for ShardlabRaft {
         Box::new(DiskFollower::new(node, false))
     }
 
-    fn decodes_messages(&self) -> bool {
-        true
-    }
-
     fn decode(&self, kind: Kind, _: Direction, body: &[u8]) -> Option<MessageSummary> {
         explain(kind, body)
     }
@@ -151,8 +148,10 @@ impl SystemUnderTest for ShardlabRaft {
         }
     }
 
-    fn capabilities(&self) -> Capabilities {
-        Capabilities {
+    fn options(&self) -> SystemOptions {
+        let mut options = SystemOptions::default();
+        options.decodes_messages = true;
+        options.capabilities = Capabilities {
             snapshots: true,
             pre_vote: true,
             check_quorum: true,
@@ -170,16 +169,14 @@ impl SystemUnderTest for ShardlabRaft {
             snapshot_digests: false,
             engines: false,
             efficient: true,
-        }
+        };
+        options.survives_fork = true;
+        options.supported_settings =
+            sim_model::plan::SETTINGS.iter().map(|setting| setting.name).collect();
+        options
     }
 
-    fn survives_fork(&self) -> bool {
-        true
-    }
-
-    fn supported_settings(&self) -> Vec<&'static str> {
-        sim_model::plan::SETTINGS.iter().map(|setting| setting.name).collect()
-    }
+    sim_model::internal::released_option_methods!(SystemUnderTest);
 
     fn bugs(&self) -> Vec<BugInfo> {
         [Bug::cards(&bugs()), crate::bugs::cards("raft")].concat()

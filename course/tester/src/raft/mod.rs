@@ -18,8 +18,8 @@ use shardlab_labs::raft::{self, RaftNode};
 use sim::plan::Plan;
 use sim::scenario::Suite;
 use sim::system::{
-    ApplyMsg, Booted, BugInfo, Capabilities, DiskTracker, MessageClass, MessageSummary, PeerSetup,
-    RaftPeer, Recovered, RunChecker, SystemUnderTest,
+    ApplyMsg, Booted, BugInfo, DiskTracker, MessageClass, MessageSummary, PeerSetup, RaftPeer,
+    Recovered, RunChecker, SystemOptions, SystemUnderTest,
 };
 use std::sync::Arc;
 
@@ -39,14 +39,6 @@ struct SubmittedRaft(PartUnderTest);
 impl SystemUnderTest for SubmittedRaft {
     fn name(&self) -> &'static str {
         self.0.part
-    }
-
-    fn survives_fork(&self) -> bool {
-        true
-    }
-
-    fn has_short_steps(&self) -> bool {
-        true
     }
 
     fn wording(&self) -> Option<&dyn sim::system::Wording> {
@@ -87,10 +79,6 @@ impl SystemUnderTest for SubmittedRaft {
         Box::<disk::StateFileTracker>::default()
     }
 
-    fn decodes_messages(&self) -> bool {
-        true
-    }
-
     fn decode(&self, _: Kind, direction: Direction, body: &[u8]) -> Option<MessageSummary> {
         decode_raft(direction, body)
     }
@@ -99,9 +87,16 @@ impl SystemUnderTest for SubmittedRaft {
         raft_kinds(class)
     }
 
-    fn capabilities(&self) -> Capabilities {
-        Capabilities { snapshots: self.0.part >= "3D", ..Capabilities::default() }
+    fn options(&self) -> SystemOptions {
+        let mut options = SystemOptions::default();
+        options.survives_fork = true;
+        options.has_short_steps = true;
+        options.decodes_messages = true;
+        options.capabilities.snapshots = self.0.part >= "3D";
+        options
     }
+
+    sim::internal::released_option_methods!(SystemUnderTest);
 
     fn checkers(&self, _: &Plan) -> Vec<Box<dyn RunChecker>> {
         vec![Box::new(rules::RulesOfPart(self.0.part))]

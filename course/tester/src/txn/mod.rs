@@ -16,7 +16,7 @@ use sim::oracle::CheckInfo;
 use sim::plan::{Action, Plan, Step};
 use sim::scenario::Suite;
 use sim::system::black_box::{BlackBox, BlackBoxRun, BlackBoxUnderTest, Referee};
-use sim::system::{BugInfo, MessageClass, MessageSummary};
+use sim::system::{BugInfo, MessageClass, MessageSummary, SystemOptions};
 use std::sync::Arc;
 use transactions::TxnRequest;
 
@@ -65,13 +65,14 @@ impl BlackBox for SubmittedStores {
         self.0.part
     }
 
-    fn survives_fork(&self) -> bool {
-        true
+    fn options(&self) -> SystemOptions {
+        let mut options = SystemOptions::default();
+        options.survives_fork = true;
+        options.has_short_steps = true;
+        options
     }
 
-    fn has_short_steps(&self) -> bool {
-        true
-    }
+    sim::internal::released_option_methods!(BlackBox);
 
     fn wording(&self) -> Option<&dyn sim::system::Wording> {
         Some(&self.0)

@@ -19,6 +19,7 @@ use labrpc::{Direction, Env, Kind, NodeId, lock};
 use sim::internal::UserProgram;
 use sim::oracle::CheckInfo;
 use sim::plan::Plan;
+use sim::system::SystemOptions;
 use sim::system::black_box::{BlackBox, BlackBoxClient, BlackBoxRun, LeaderProbe, Referee};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicU64;
@@ -78,9 +79,13 @@ impl BlackBox for ProgramUnderTest {
         *plan = scenario.expect("the suite has it").plan(self.workload, &self.shape, plan.seed);
     }
 
-    fn survives_fork(&self) -> bool {
-        self.host.module().is_some()
+    fn options(&self) -> SystemOptions {
+        let mut options = SystemOptions::default();
+        options.survives_fork = self.host.module().is_some();
+        options
     }
+
+    sim::internal::released_option_methods!(BlackBox);
 
     fn module(&self) -> Option<&str> {
         self.host.module()

@@ -9,7 +9,7 @@
 use super::user_program::UserProgram;
 use super::{
     Booted, BugInfo, Capabilities, LogStep, MessageClass, MessageSummary, PeerSetup, Recovered,
-    RunChecker, ServiceObserver, SystemUnderTest, Wording,
+    RunChecker, ServiceObserver, SystemOptions, SystemUnderTest, Wording,
 };
 use crate::checks::CheckInfo;
 use crate::plan::Plan;
@@ -24,6 +24,16 @@ use std::sync::Arc;
 pub trait BlackBox: Send + Sync + 'static {
     /// The name of the system, which its suite and its plans use.
     fn name(&self) -> &'static str;
+
+    /// See [`SystemUnderTest::options`]. For a black box, `decodes_messages` and
+    /// `capabilities.groups` are always on.
+    fn options(&self) -> SystemOptions {
+        SystemOptions {
+            has_short_steps: self.has_short_steps(),
+            survives_fork: self.survives_fork(),
+            ..SystemOptions::default()
+        }
+    }
 
     /// Checks whether the system can run a plan from a file or from the shrinker.
     ///
@@ -80,12 +90,12 @@ pub trait BlackBox: Send + Sync + 'static {
         None
     }
 
-    /// See [`SystemUnderTest::has_short_steps`].
+    /// Supplies [`SystemOptions::has_short_steps`] to the default [`options`](Self::options).
     fn has_short_steps(&self) -> bool {
         false
     }
 
-    /// See [`SystemUnderTest::survives_fork`].
+    /// Supplies [`SystemOptions::survives_fork`] to the default [`options`](Self::options).
     fn survives_fork(&self) -> bool {
         false
     }
@@ -222,10 +232,6 @@ impl<B: BlackBox> SystemUnderTest for BlackBoxUnderTest<B> {
         Err(NO_RAFT.into())
     }
 
-    fn decodes_messages(&self) -> bool {
-        true
-    }
-
     fn decode(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<MessageSummary> {
         self.0.decode(kind, direction, body)
     }
@@ -238,9 +244,14 @@ impl<B: BlackBox> SystemUnderTest for BlackBoxUnderTest<B> {
         self.0.kinds(class)
     }
 
-    fn capabilities(&self) -> Capabilities {
-        Capabilities { groups: true, ..Capabilities::default() }
+    fn options(&self) -> SystemOptions {
+        let mut options = self.0.options();
+        options.decodes_messages = true;
+        options.capabilities.groups = true;
+        options
     }
+
+    crate::internal::released_option_methods!(SystemUnderTest);
 
     fn checkers(&self, plan: &Plan) -> Vec<Box<dyn RunChecker>> {
         self.0.checkers(plan)
@@ -248,10 +259,6 @@ impl<B: BlackBox> SystemUnderTest for BlackBoxUnderTest<B> {
 
     fn wording(&self) -> Option<&dyn Wording> {
         self.0.wording()
-    }
-
-    fn has_short_steps(&self) -> bool {
-        self.0.has_short_steps()
     }
 
     fn adapt_plan(&self, plan: &mut Plan) {
@@ -264,10 +271,6 @@ impl<B: BlackBox> SystemUnderTest for BlackBoxUnderTest<B> {
 
     fn program(&self) -> Option<&dyn UserProgram> {
         self.0.program()
-    }
-
-    fn survives_fork(&self) -> bool {
-        self.0.survives_fork()
     }
 
     fn as_black_box(&self) -> Option<&dyn BlackBox> {

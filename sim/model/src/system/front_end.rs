@@ -125,7 +125,7 @@ impl<'a> FrontEnd<'a> for RingFront<'a> {
     }
 
     fn ring_capabilities(&self) -> RingCapabilities {
-        self.1.ring_capabilities()
+        self.1.options().ring_capabilities
     }
 
     fn key_placement(&self) -> Option<Arc<dyn RingSystem>> {
@@ -186,7 +186,7 @@ fn check_built_in(
     if let Some(missing) = has_custom.then_some("client with `custom` operations").or(missing) {
         return Err(format!("the plan needs a {missing}, but `{name}` has none"));
     }
-    if plan.groups > 1 && !system.capabilities().groups {
+    if plan.groups > 1 && !system.options().capabilities.groups {
         return Err(format!("the plan has {} groups, but `{name}` supports only one", plan.groups));
     }
     Ok(())

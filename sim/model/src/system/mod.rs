@@ -21,6 +21,7 @@ mod message;
 pub(crate) mod operated_cluster;
 pub(crate) mod operated_ring;
 pub(crate) mod operations;
+mod options;
 mod raft_peer;
 pub mod ring;
 pub(crate) mod user_program;
@@ -34,6 +35,7 @@ pub use disk::{
     DiskPart, DiskSummary, DiskTracker, DurableChange, Recovered, ServiceSnapshot, append_changes,
 };
 pub use message::MessageSummary;
+pub use options::SystemOptions;
 pub use raft_peer::{ApplyMsg, RaftPeer, ServiceEvent, ServiceObserver};
 pub use wording::Wording;
 
@@ -53,6 +55,32 @@ pub trait SystemUnderTest: Send + Sync + 'static {
     /// The name of the system, which its suites and plans use.
     fn name(&self) -> &'static str;
 
+    /// What the system supports, and how the simulator should treat it. A wrapper around another
+    /// system should forward this method.
+    ///
+    /// The default collects the methods that each return a single option, such as
+    /// [`capabilities`](Self::capabilities). The simulator never calls those directly, so they have
+    /// no effect once you override this method.
+    fn options(&self) -> SystemOptions {
+        let mut options = SystemOptions {
+            reads_disks: self.reads_disks(),
+            decodes_messages: self.decodes_messages(),
+            capabilities: self.capabilities(),
+            dialect: self.dialect(),
+            own_settings: self.own_settings(),
+            has_short_steps: self.has_short_steps(),
+            survives_fork: self.survives_fork(),
+            supported_settings: self.supported_settings(),
+            ..SystemOptions::default()
+        };
+        // The usual list is not stored, so that a wrapper can still change `reads_disks`.
+        let checks = self.inapplicable_checks();
+        if checks != options.inapplicable_checks() {
+            options.skipped_checks = Some(checks);
+        }
+        options
+    }
+
     /// Starts a server: reads its disk and spawns its tasks on `env`. Runs on the node at each
     /// boot.
     ///
@@ -67,8 +95,7 @@ pub trait SystemUnderTest: Send + Sync + 'static {
     /// Why a server must refuse to start from the disk.
     fn recover(&self, node: NodeId, disk: &dyn Directory) -> Result<Recovered, String>;
 
-    /// Whether [`recover`](Self::recover) knows the format of the disks. If not, it returns the
-    /// default, and the checks that need a server's log or vote are reported as not checked.
+    /// Supplies [`SystemOptions::reads_disks`] to the default [`options`](Self::options).
     fn reads_disks(&self) -> bool {
         true
     }
@@ -84,8 +111,7 @@ pub trait SystemUnderTest: Send + Sync + 'static {
         (1..=servers).map(|n| self.clone().follow(NodeId(n))).collect()
     }
 
-    /// Whether [`decode`](Self::decode) decodes messages. Without it, the checks that need message
-    /// contents are reported as not checked.
+    /// Supplies [`SystemOptions::decodes_messages`] to the default [`options`](Self::options).
     fn decodes_messages(&self) -> bool {
         false
     }
@@ -138,17 +164,17 @@ pub trait SystemUnderTest: Send + Sync + 'static {
         None
     }
 
-    /// The optional features of the system.
+    /// Supplies [`SystemOptions::capabilities`] to the default [`options`](Self::options).
     fn capabilities(&self) -> Capabilities {
         Capabilities::default()
     }
 
-    /// How this Raft differs from that of the thesis.
+    /// Supplies [`SystemOptions::dialect`] to the default [`options`](Self::options).
     fn dialect(&self) -> Dialect {
         Dialect::default()
     }
 
-    /// Settings that only this system has. Swarms draw them, and plans keep them.
+    /// Supplies [`SystemOptions::own_settings`] to the default [`options`](Self::options).
     fn own_settings(&self) -> &'static [OwnSetting] {
         &[]
     }
@@ -197,15 +223,12 @@ pub trait SystemUnderTest: Send + Sync + 'static {
         Vec::new()
     }
 
-    /// Whether no poll of a task needs seconds, or hundreds of megabytes. Then one that does counts
-    /// as a hang, long before the run has used up its time.
+    /// Supplies [`SystemOptions::has_short_steps`] to the default [`options`](Self::options).
     fn has_short_steps(&self) -> bool {
         false
     }
 
-    /// Whether a run continues unchanged in a copy of its process, which makes `explain` faster.
-    /// That is not so if the system uses `rand::thread_rng`, which takes a new seed after
-    /// `fork(2)`.
+    /// Supplies [`SystemOptions::survives_fork`] to the default [`options`](Self::options).
     fn survives_fork(&self) -> bool {
         false
     }
@@ -231,8 +254,7 @@ pub trait SystemUnderTest: Send + Sync + 'static {
         Vec::new()
     }
 
-    /// The [settings](crate::plan::SETTINGS) that the system obeys or tolerates. The swarms draw no
-    /// other limits or faults, and omit the focuses that need them.
+    /// Supplies [`SystemOptions::supported_settings`] to the default [`options`](Self::options).
     fn supported_settings(&self) -> Vec<&'static str> {
         Vec::new()
     }

@@ -5,7 +5,9 @@
 pub use crate::plan::ring::{RANGES, RingKnobs, RingQuorums};
 
 use super::operated_ring::OperatedRing;
-use super::{Booted, BugInfo, MessageClass, PeerSetup, Recovered, RunChecker, SystemUnderTest};
+use super::{
+    Booted, BugInfo, MessageClass, PeerSetup, Recovered, RunChecker, SystemOptions, SystemUnderTest,
+};
 use crate::plan::Plan;
 use bytes::Bytes;
 use futures::future::{self, BoxFuture};
@@ -21,6 +23,16 @@ pub const LWW_PREFIX: &str = "lww/";
 pub trait RingSystem: Send + Sync + 'static {
     /// The name of the system, which its suite and plans use.
     fn name(&self) -> &'static str;
+
+    /// See [`SystemUnderTest::options`].
+    fn options(&self) -> SystemOptions {
+        SystemOptions {
+            ring_capabilities: self.ring_capabilities(),
+            supported_settings: self.supported_settings(),
+            survives_fork: self.survives_fork(),
+            ..SystemOptions::default()
+        }
+    }
 
     /// Starts a server: reads its disk and spawns its tasks on `env`.
     ///
@@ -46,7 +58,7 @@ pub trait RingSystem: Send + Sync + 'static {
         Vec::new()
     }
 
-    /// The optional features of the ring. Its suite skips the scenarios that need others.
+    /// Supplies [`SystemOptions::ring_capabilities`] to the default [`options`](Self::options).
     fn ring_capabilities(&self) -> RingCapabilities {
         RingCapabilities::ALL
     }
@@ -54,12 +66,12 @@ pub trait RingSystem: Send + Sync + 'static {
     /// The kinds of messages in a class.
     fn kinds(&self, class: MessageClass) -> &'static [Kind];
 
-    /// See [`SystemUnderTest::survives_fork`].
+    /// Supplies [`SystemOptions::survives_fork`] to the default [`options`](Self::options).
     fn survives_fork(&self) -> bool {
         false
     }
 
-    /// See [`SystemUnderTest::supported_settings`].
+    /// Supplies [`SystemOptions::supported_settings`] to the default [`options`](Self::options).
     fn supported_settings(&self) -> Vec<&'static str> {
         Vec::new()
     }
@@ -264,16 +276,14 @@ impl SystemUnderTest for RingUnderTest {
         self.0.checkers(plan)
     }
 
-    fn survives_fork(&self) -> bool {
-        self.0.survives_fork()
+    fn options(&self) -> SystemOptions {
+        self.0.options()
     }
+
+    crate::internal::released_option_methods!(SystemUnderTest);
 
     fn as_ring(&self) -> Option<Arc<dyn RingSystem>> {
         Some(self.0.clone())
-    }
-
-    fn supported_settings(&self) -> Vec<&'static str> {
-        self.0.supported_settings()
     }
 
     fn bugs(&self) -> Vec<BugInfo> {

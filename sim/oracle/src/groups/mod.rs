@@ -115,7 +115,7 @@ impl Oracles {
         let limits = StoreLimits {
             sessions: knobs.max_sessions.max(1) as usize,
             change_bytes: knobs.change_log_bytes.into(),
-            has_revisions: system.capabilities().transactions,
+            has_revisions: system.options().capabilities.transactions,
         };
         let shard_of = move |key: &Key| service.as_kv()?.shard_of(&knobs, key);
         Oracles {

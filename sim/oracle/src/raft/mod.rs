@@ -148,6 +148,7 @@ impl Oracle {
     /// Creates the oracle of one group for a run of `system`. `group` is the number of the group,
     /// from 1.
     pub fn new(plan: &Plan, group: u32, system: &Arc<dyn SystemUnderTest>) -> Oracle {
+        let options = system.options();
         let service = system.clone();
         let is_operation = move |command: &[u8]| {
             (service.as_kv()?.decode_calls(group, command).len() == 1).then_some(())
@@ -155,12 +156,12 @@ impl Oracle {
         let mut invariants =
             Invariants::new(plan, Box::new(move |command| is_operation(command).is_some()));
         if let Some(elections) = &mut invariants.election_safety {
-            elections.are_votes_hidden = !system.reads_disks();
+            elections.are_votes_hidden = !options.reads_disks;
         }
         let voters = plan.voter_ids(group).into_iter().collect();
         let mut known = GhostState::with_voters(plan.group_servers(group)[0], plan.servers, voters);
-        known.dialect = system.dialect();
-        known.own_state = system.capabilities().own_state;
+        known.dialect = options.dialect;
+        known.own_state = options.capabilities.own_state;
         Oracle { known, marks: MarkCounts::new(plan.server_count()), invariants }
     }
 

@@ -331,7 +331,7 @@ impl PlanRunner {
                 continue;
             }
             let is_repairable =
-                safely && file.starts_with("log") && self.shared.system.capabilities().engines;
+                safely && file.starts_with("log") && self.shared.options.capabilities.engines;
             self.lab.with_ledger(|ledger| {
                 ledger.disk_faults.set_repairable(node, is_repairable);
             });

@@ -9,7 +9,7 @@ use labrpc::sim::{DurationRange, NodeSet, SimCommand, SimHandle};
 use labrpc::{NodeId, Reseed, Rng, Term, Time, lock};
 use sim_model::internal::RunSpec;
 use sim_model::plan::{KvOp, Plan};
-use sim_model::system::SystemUnderTest;
+use sim_model::system::{SystemOptions, SystemUnderTest};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::poll_fn;
@@ -36,6 +36,8 @@ pub struct Shared {
     /// That of `spec`.
     pub plan: Arc<Plan>,
     pub system: Arc<dyn SystemUnderTest>,
+    /// The options of `system`, kept here because building them allocates.
+    pub options: SystemOptions,
     /// The servers that plans can select as leaders.
     pub roles: Started<RoleProbe>,
     /// How long the services of some servers take to apply an entry. Overrides `Knobs::apply_lag`.
@@ -69,6 +71,7 @@ impl Shared {
             busy_operators: AtomicU32::new(spec.operators.len() as u32),
             spec,
             redraw,
+            options: system.options(),
             system,
             roles: Started::new(plan.server_count()),
             apply_delays: Mutex::new(BTreeMap::new()),

@@ -17,7 +17,9 @@ use sim_check::internal::{ExecutedCall, check_hinted, check_store};
 use sim_check::lin;
 use sim_model::internal::RunSpec;
 use sim_model::plan::Plan;
-use sim_model::system::{CheckFailures, MessageSummary, RunChecker, SystemUnderTest};
+use sim_model::system::{
+    CheckFailures, MessageSummary, RunChecker, SystemOptions, SystemUnderTest,
+};
 use sim_oracle::{Violation, runner_violation};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -27,6 +29,8 @@ const RECENT: usize = 256;
 /// The state of a monitor that does not depend on the protocol.
 pub struct RunLedger {
     pub system: Arc<dyn SystemUnderTest>,
+    /// The options of `system`, kept here because building them allocates.
+    pub options: SystemOptions,
     pub spec: RunSpec,
     /// That of `spec`.
     pub plan: Arc<Plan>,
@@ -44,8 +48,6 @@ pub struct RunLedger {
     pub recording: Option<Recording>,
     /// See [`Record::WithSamples`].
     pub sample_one_in: Option<u64>,
-    /// See [`SystemUnderTest::decodes_messages`].
-    pub decodes_messages: bool,
     /// The servers whose durable data a fault has changed at any time.
     ever_damaged: BTreeSet<NodeId>,
     /// The system's own checks.
@@ -78,7 +80,7 @@ impl RunLedger {
             recording: (record != Record::Nothing)
                 .then(|| Recording::new(system.clone(), plan.clone(), narrator)),
             sample_one_in: if let Record::WithSamples(n) = record { Some(n) } else { None },
-            decodes_messages: system.decodes_messages(),
+            options: system.options(),
             ever_damaged: BTreeSet::new(),
             checkers: system.checkers(&spec.to_plan()),
             recently_sent: [(0, None); RECENT],
@@ -196,7 +198,7 @@ impl RunLedger {
     #[inline(always)]
     pub fn decode(&mut self, packet: &Packet) -> Option<&MessageSummary> {
         let (number, wire) = &mut self.recently_sent[packet.number as usize % RECENT];
-        if *number != packet.number && self.decodes_messages {
+        if *number != packet.number && self.options.decodes_messages {
             *number = packet.number;
             *wire = self.system.decode(packet.kind, packet.direction, &packet.body);
         }

@@ -145,12 +145,9 @@ fn record(
             Event::Recovered { .. } | Event::Truncated { .. } | Event::Installed { .. } => {
                 Some(node)
             }
-            Event::Appended { content: EntryPayload::Membership(_), .. } => monitor
-                .ledger()
-                .system
-                .dialect()
-                .has(Difference::MembersWhenApplied)
-                .then_some(node),
+            Event::Appended { content: EntryPayload::Membership(_), .. } => {
+                monitor.ledger().options.dialect.has(Difference::MembersWhenApplied).then_some(node)
+            }
             _ => None,
         },
         Observed::Reported { node, report } => {

@@ -41,7 +41,7 @@ pub(crate) fn run_watched(
     fork: Option<RunFork>,
     timeout: Duration,
 ) -> Option<RunReport> {
-    let limits = HangLimits::of(timeout, system.has_short_steps());
+    let limits = HangLimits::of(timeout, system.options().has_short_steps);
     let (name, system, spec) = (thread_name(spec), system.clone(), spec.clone());
     watch(name, limits, false, move || run_spec_here(&system, &spec, record, fork)).ok()
 }
@@ -53,8 +53,8 @@ fn thread_name(spec: &RunSpec) -> String {
 }
 
 /// Executes a run that may compute or be blocked for `timeout`. If the system
-/// [has short steps](SystemUnderTest::has_short_steps), one poll of a task may take a twentieth of
-/// that, but at least 3 s.
+/// [has short steps](sim_model::system::SystemOptions::has_short_steps), one poll of a task may
+/// take a twentieth of that, but at least 3 s.
 ///
 /// A hang replaces the handler of `SIGURG`. A crash, such as a stack overflow, ends the process as
 /// in any other thread. The thread has the name of the scenario and the seed.
@@ -79,8 +79,11 @@ pub(crate) fn run_spec_or_stop(
     record: Record,
     timeout: Duration,
 ) -> Result<RunReport, Box<StuckRun>> {
-    let run =
-        WatchedRun { system, spec, limits: HangLimits::of(timeout, system.has_short_steps()) };
+    let run = WatchedRun {
+        system,
+        spec,
+        limits: HangLimits::of(timeout, system.options().has_short_steps),
+    };
     run.execute(record).map_err(|stopped| run.examine(stopped, record))
 }
 
@@ -94,7 +97,7 @@ pub fn record_last_run(
     spec: &RunSpec,
     timeout: Duration,
 ) -> Result<RunReport, Box<StuckRun>> {
-    let limits = HangLimits::of(timeout, system.has_short_steps());
+    let limits = HangLimits::of(timeout, system.options().has_short_steps);
     let run = WatchedRun { system, spec, limits: HangLimits { reports_crash: true, ..limits } };
     run.execute(Record::Everything).map_err(|stopped| run.examine(stopped, Record::Everything))
 }

@@ -218,13 +218,13 @@ impl Worker {
     /// Describes how an operation exceeds a limit, if the service claims to have the limits of
     /// `kvapi`.
     fn excess(&self, call: &KvCall) -> Option<String> {
-        let is_claimed = self.client.shared.system.capabilities().transactions;
+        let is_claimed = self.client.shared.options.capabilities.transactions;
         if is_claimed { limits::excess(call, |key| self.shard_of(key)) } else { None }
     }
 
     /// A service that claims to have transactions and watchers must not call them unsupported.
     fn as_claimed(&self, error: CallError) -> CallError {
-        let is_claimed = self.client.shared.system.capabilities().transactions;
+        let is_claimed = self.client.shared.options.capabilities.transactions;
         if is_claimed && error == CallError::Unsupported { CallError::Refused } else { error }
     }
 

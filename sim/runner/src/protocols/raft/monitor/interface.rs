@@ -57,7 +57,7 @@ impl ProtocolMonitor for RaftMonitor {
             marks: marks.map(|(of_groups, of_service)| of_groups + of_service).collect(),
             waived: Vec::new(),
             waiver_scopes: Vec::new(),
-            not_checked: self.oracles.not_checked(self.ledger.decodes_messages),
+            not_checked: self.oracles.not_checked(self.ledger.options.decodes_messages),
             shards: take(&mut self.shards.log),
         }
     }

@@ -61,7 +61,7 @@ impl RaftMonitor {
             disturbances: Disturbances::new(system.kinds(MessageClass::ServiceRequest).to_vec()),
             controller: ControllerHistory::default(),
             marks: ServiceMarks::default(),
-            ages: ReadAges::of(plan, operators).filter(|_| ledger.decodes_messages),
+            ages: ReadAges::of(plan, operators).filter(|_| ledger.options.decodes_messages),
             operations: (operators > 0).then(|| ClusterOracle::new(plan.clone())),
             ledger,
         }
