@@ -229,7 +229,13 @@ impl Scenario {
 
     /// Draws the plan of this scenario for another scenario, which can then change it.
     pub fn draw(&self, builder: &mut PlanBuilder) -> Plan {
-        (self.build)(builder)
+        // The caller may discard the plan or draw several, so each plan takes its own settings
+        // along, and the caller's stay in the builder.
+        let outer_settings = std::mem::take(&mut builder.spec.settings);
+        let mut plan = (self.build)(builder);
+        builder.spec.move_settings_to(&mut plan);
+        builder.spec.settings = outer_settings;
+        plan
     }
 
     /// The capabilities that a system lacks. If there are none, the system can run the scenario.
@@ -288,7 +294,8 @@ impl Suite {
     }
 
     fn spec_by(&self, mut builder: PlanBuilder, scenario: &Scenario, bug: Option<&str>) -> RunSpec {
-        let mut plan = (scenario.build)(&mut builder);
+        // From here on the settings are in the plan, because `adapt_plan` may read or change them.
+        let mut plan = scenario.draw(&mut builder);
         if scenario.origin == Origin::Swarm && !builder.is_focused {
             faults::lose_disk(&builder, &mut plan);
             faults::truncate_logs(&builder, &mut plan);

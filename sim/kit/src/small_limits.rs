@@ -56,7 +56,7 @@ pub fn size_between(rng: &mut Rng, least: u64, most: u64) -> u64 {
 
 /// Lowers most limits. Some stay, because one small limit can keep data away from another. Call
 /// this function after the choice of the disk.
-pub fn lower(builder: &PlanBuilder, plan: &mut Plan) {
+pub fn lower(builder: &mut PlanBuilder, plan: &mut Plan) {
     let mut rng = builder.separate_rng("small limits");
     let parts = [
         (OF_RAFT, builder.ring.is_none()),
@@ -68,14 +68,14 @@ pub fn lower(builder: &PlanBuilder, plan: &mut Plan) {
     for &(name, least, most) in parts.iter().filter(|part| part.1).flat_map(|part| part.0) {
         if rng.chance(if builder.is_focused { 900_000 } else { 700_000 }) && builder.supports(name)
         {
-            plan.set(name, size_between(&mut rng, least, most));
+            builder.spec.set(name, size_between(&mut rng, least, most));
         }
     }
     if builder.abilities.engines && builder.supports(settings::EXPORTS.name) && rng.chance(500_000)
     {
         // A repair waits until the export for an earlier one has expired.
-        plan.set(settings::EXPORTS.name, 1)
-            .set(settings::EXPORT_LEASE_MILLIS.name, rng.in_range(1_500..=4_000));
+        builder.spec.set(settings::EXPORTS.name, 1);
+        builder.spec.set(settings::EXPORT_LEASE_MILLIS.name, rng.in_range(1_500..=4_000));
     }
     if builder.ring.is_none()
         && builder.supports(settings::APPEND_BYTES.name)
@@ -84,16 +84,16 @@ pub fn lower(builder: &PlanBuilder, plan: &mut Plan) {
         plan.knobs.max_pending = Some(size_between(&mut rng, 1, 16) as u32);
     }
     if builder.abilities.engines && builder.supports(settings::STALE_SNAPSHOT_BYTES.name) {
-        plan.set(settings::STALE_SNAPSHOT_BYTES.name, size_between(&mut rng, 64, 4_000));
+        builder.spec.set(settings::STALE_SNAPSHOT_BYTES.name, size_between(&mut rng, 64, 4_000));
     }
 }
 
 /// Most disk engines get a deep index and many segments. Some must first convert their files.
 /// None may damage its file.
-pub fn vary_engine(builder: &PlanBuilder, plan: &mut Plan) {
+pub fn vary_engine(builder: &mut PlanBuilder, plan: &Plan) {
     let has_engines = plan.knobs.engines != Engines::Memory || builder.ring.is_some();
     if has_engines && builder.supports(settings::REPAIR_NEEDS_DAMAGE.name) {
-        plan.set(settings::REPAIR_NEEDS_DAMAGE.name, 1);
+        builder.spec.set(settings::REPAIR_NEEDS_DAMAGE.name, 1);
     }
     let mut rng = builder.separate_rng("layout of the engine");
     for (name, least, most, chance) in [
@@ -104,13 +104,13 @@ pub fn vary_engine(builder: &PlanBuilder, plan: &mut Plan) {
         let is_of_ring = builder.ring.is_some() && name.starts_with("engine_");
         let applies = plan.knobs.engines != Engines::Memory || is_of_ring;
         if applies && builder.supports(name) && rng.chance(chance) {
-            plan.set(name, size_between(&mut rng, least, most));
+            builder.spec.set(name, size_between(&mut rng, least, most));
         }
     }
 }
 
 /// For some seeds, lowers the limits or narrows the links of a plan that has all its other faults.
-pub fn add_to_some(builder: &PlanBuilder, plan: &mut Plan) {
+pub fn add_to_some(builder: &mut PlanBuilder, plan: &mut Plan) {
     if builder.seed < FIRST_SEED || builder.focus != FocusChoice::BySeed {
         return;
     }
@@ -120,7 +120,7 @@ pub fn add_to_some(builder: &PlanBuilder, plan: &mut Plan) {
     }
     if rng.chance(250_000) && builder.supports(settings::LINK_QUEUE_BYTES.name) {
         let rate = *plan.net.bandwidth.get_or_insert(size_between(&mut rng, 250_000, 2_500_000));
-        plan.set(settings::LINK_QUEUE_BYTES.name, size_between(&mut rng, 200, 16_000));
+        builder.spec.set(settings::LINK_QUEUE_BYTES.name, size_between(&mut rng, 200, 16_000));
         plan.sampled.push(format!("links of {rate} bytes/s with short queues"));
     }
 }

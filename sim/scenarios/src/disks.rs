@@ -125,8 +125,10 @@ impl Filling {
         let mut rng = builder.separate_rng("filling");
         let is_on_disk = rng.chance(500_000);
         if builder.ring.is_some() {
-            plan.set(settings::RING_ENGINES.name, is_on_disk.into());
-            plan.set(settings::RING_BUFFER_BYTES.name, size_between(&mut rng, 8_000, 200_000));
+            builder.spec.set(settings::RING_ENGINES.name, is_on_disk.into());
+            builder
+                .spec
+                .set(settings::RING_BUFFER_BYTES.name, size_between(&mut rng, 8_000, 200_000));
         } else {
             let knobs = &mut plan.knobs;
             knobs.engines = if is_on_disk { Engines::Disk } else { Engines::Memory };
@@ -137,14 +139,17 @@ impl Filling {
             (knobs.snapshot_every, knobs.pre_vote, knobs.change_log_bytes) = (None, true, 0);
             knobs.operation_timeout = SimDuration::secs(8);
         }
-        plan.set(settings::ENGINE_SEGMENT_BYTES.name, size_between(&mut rng, 256, MARGIN / 16));
-        plan.set(settings::ENGINE_NODE_BYTES.name, size_between(&mut rng, 64, 400));
-        plan.set(settings::ROOM_MARGIN_BYTES.name, MARGIN);
-        plan.set(settings::DISK_ROOM_LEFT.name, rng.in_range(MARGIN / 2..=2 * MARGIN));
-        plan.set(settings::STEADY_CLIENT.name, READER.into());
-        plan.set(settings::REPAIR_NEEDS_DAMAGE.name, 1).set(settings::EXPECT_REST.name, 1);
+        builder
+            .spec
+            .set(settings::ENGINE_SEGMENT_BYTES.name, size_between(&mut rng, 256, MARGIN / 16));
+        builder.spec.set(settings::ENGINE_NODE_BYTES.name, size_between(&mut rng, 64, 400));
+        builder.spec.set(settings::ROOM_MARGIN_BYTES.name, MARGIN);
+        builder.spec.set(settings::DISK_ROOM_LEFT.name, rng.in_range(MARGIN / 2..=2 * MARGIN));
+        builder.spec.set(settings::STEADY_CLIENT.name, READER.into());
+        builder.spec.set(settings::REPAIR_NEEDS_DAMAGE.name, 1);
+        builder.spec.set(settings::EXPECT_REST.name, 1);
         if rng.chance(500_000) {
-            plan.set(settings::ROOM_RACES.name, rng.in_range(5_000..=50_000));
+            builder.spec.set(settings::ROOM_RACES.name, rng.in_range(5_000..=50_000));
         }
         let capacity = rng.in_range(8 * MARGIN..=14 * MARGIN);
         plan.sampled.push(format!("disks of {capacity} bytes"));

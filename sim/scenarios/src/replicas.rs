@@ -27,7 +27,7 @@ pub const OF_KV: &[Scenario] = &[Scenario::swarm("kv-replica-swarm", ABOUT, kv_s
 pub const OF_RING: &[Scenario] = &[Scenario::swarm("ring-replica-swarm", ABOUT, ring_swarm)];
 
 /// What a story is about, and the function that adds it to a plan.
-type ReplicaStory = (&'static str, fn(&mut Rng, &mut Plan));
+type ReplicaStory = (&'static str, fn(&mut PlanBuilder, &mut Plan));
 
 const CRASHES: ReplicaStory = ("the power fails at the steps of checkpoints", crash_at_steps);
 const KV_STORIES: &[ReplicaStory] = &[
@@ -62,8 +62,10 @@ fn ring_swarm(builder: &mut PlanBuilder) -> Plan {
     let rewrite_bytes = *builder.rng.pick(&[500, 2_000]);
     let servers = *builder.rng.pick(&[3, 3, 4]);
     let mut plan = ring_plan(builder, servers, RingKnobs { rewrite_bytes, ..RingKnobs::default() });
-    plan.set(settings::RING_ENGINES.name, *builder.rng.pick(&[0, 1, 1, 2]));
-    plan.set(settings::RING_BUFFER_BYTES.name, size_between(&mut builder.rng, 2_000, 16_000));
+    builder.spec.set(settings::RING_ENGINES.name, *builder.rng.pick(&[0, 1, 1, 2]));
+    builder
+        .spec
+        .set(settings::RING_BUFFER_BYTES.name, size_between(&mut builder.rng, 2_000, 16_000));
     tell(builder, plan, RING_STORIES)
 }
 
@@ -75,16 +77,18 @@ fn tell(builder: &mut PlanBuilder, mut plan: Plan, stories: &[ReplicaStory]) -> 
         lower(builder, &mut plan);
     }
     // These would refuse the values, or replace a snapshot before its transfer ends.
-    plan.unset(settings::RING_OBJECT_BYTES.name);
-    plan.unset(settings::STALE_SNAPSHOT_BYTES.name);
+    builder.spec.unset(settings::RING_OBJECT_BYTES.name);
+    builder.spec.unset(settings::STALE_SNAPSHOT_BYTES.name);
     let rng = &mut builder.rng;
-    plan.set(settings::ENGINE_SEGMENT_BYTES.name, size_between(rng, 256, 2_000));
-    plan.set(settings::ENGINE_NODE_BYTES.name, size_between(rng, 32, 400));
-    plan.set(settings::REPAIR_NEEDS_DAMAGE.name, 1).set(settings::EXPECT_REST.name, 1);
+    builder.spec.set(settings::ENGINE_SEGMENT_BYTES.name, size_between(rng, 256, 2_000));
+    builder.spec.set(settings::ENGINE_NODE_BYTES.name, size_between(rng, 32, 400));
+    builder.spec.set(settings::REPAIR_NEEDS_DAMAGE.name, 1);
+    builder.spec.set(settings::EXPECT_REST.name, 1);
     // As on a real node, a server also takes a checkpoint when it is idle, and must not stop.
-    plan.set(settings::DISK_ROOM_LEFT.name, 0).set(settings::ROOM_MARGIN_BYTES.name, 4 << 10);
+    builder.spec.set(settings::DISK_ROOM_LEFT.name, 0);
+    builder.spec.set(settings::ROOM_MARGIN_BYTES.name, 4 << 10);
     plan.sleep_millis(MILLIS + 500);
-    story(rng, &mut plan);
+    story(builder, &mut plan);
     plan.act(Action::Heal).restart(Selector::All).await_clients();
     plan
 }
@@ -113,11 +117,12 @@ fn add_waves(rng: &mut Rng, plan: &mut Plan) {
 }
 
 /// Most writes that are not synced are torn.
-fn crash_at_steps(rng: &mut Rng, plan: &mut Plan) {
+fn crash_at_steps(builder: &mut PlanBuilder, plan: &mut Plan) {
     use Effect::{Rename, Sync, SyncDir, Truncate, Write};
+    let rng = &mut builder.rng;
     add_waves(rng, plan);
     (plan.disk.keep, plan.disk.tear) = *rng.pick(&[(0, 1_000_000), (300_000, 600_000)]);
-    plan.set(settings::WRITES_TEAR_EARLY.name, rng.below(2));
+    builder.spec.set(settings::WRITES_TEAR_EARLY.name, rng.below(2));
     for at in (600..MILLIS).step_by(rng.in_range(80..=250) as usize) {
         let (effect, on, most) = *rng.pick(&[
             (Sync, "state", 3),
@@ -148,7 +153,8 @@ fn crash_at_steps(rng: &mut Rng, plan: &mut Plan) {
 }
 
 /// A follower is away several times. The transfer after its return outlasts many checkpoints.
-fn shrink_during_transfers(rng: &mut Rng, plan: &mut Plan) {
+fn shrink_during_transfers(builder: &mut PlanBuilder, plan: &mut Plan) {
+    let rng = &mut builder.rng;
     add_waves(rng, plan);
     plan.knobs.transfer_rate = Some(*rng.pick(&[2_000, 4_000, 8_000]));
     plan.knobs.snapshot_bytes = Some(*rng.pick(&[500, 2_000, 4_000]));
@@ -168,9 +174,10 @@ fn shrink_during_transfers(rng: &mut Rng, plan: &mut Plan) {
 }
 
 /// Damages the records of the first server, whether or not it runs.
-fn flip_bits(rng: &mut Rng, plan: &mut Plan, at: SimDuration) {
-    plan.set(settings::DAMAGE_WHILE_SERVING.name, 1);
-    plan.set(settings::DAMAGE_IS_UNREADABLE.name, rng.below(2));
+fn flip_bits(builder: &mut PlanBuilder, plan: &mut Plan, at: SimDuration) {
+    let rng = &mut builder.rng;
+    builder.spec.set(settings::DAMAGE_WHILE_SERVING.name, 1);
+    builder.spec.set(settings::DAMAGE_IS_UNREADABLE.name, rng.below(2));
     for _ in 0..rng.in_range(1..=6) {
         let (file, offset) = ("state-".into(), HEADERS + rng.below(12_000));
         plan.at(at, Action::Corrupt { who: Selector::s(1), file, offset, safely: false });
@@ -178,11 +185,12 @@ fn flip_bits(rng: &mut Rng, plan: &mut Plan, at: SimDuration) {
 }
 
 /// The server must get a copy from the others, and apply commands again.
-fn repair_engine(rng: &mut Rng, plan: &mut Plan) {
+fn repair_engine(builder: &mut PlanBuilder, plan: &mut Plan) {
+    let rng = &mut builder.rng;
     add_waves(rng, plan);
     (plan.knobs.engines, plan.knobs.cache_bytes) = (Engines::Disk, 0);
     let at = SimDuration::millis(rng.in_range(2_000..=5_000));
-    flip_bits(rng, plan, at);
+    flip_bits(builder, plan, at);
     let restart = [(DurationRange::millis(100, 400), Action::Restart(Selector::s(1)))];
     plan.whenever(TriggerEvent::Crashed, SimDuration::ZERO, 1_000_000, restart);
     let (via, on, within) = (Selector::All, Selector::All, SimDuration::secs(30));
@@ -190,7 +198,8 @@ fn repair_engine(rng: &mut Rng, plan: &mut Plan) {
 }
 
 /// The node keeps what it can still read. It restarts in the end, and then scrubs its file.
-fn damage_engine(rng: &mut Rng, plan: &mut Plan) {
+fn damage_engine(builder: &mut PlanBuilder, plan: &mut Plan) {
+    let rng = &mut builder.rng;
     add_waves(rng, plan);
     let lasting = |nth: u64| format!("once{nth}");
     let ops = (0..20).map(|nth| put(&lasting(nth), &"v".repeat(200)));
@@ -199,21 +208,22 @@ fn damage_engine(rng: &mut Rng, plan: &mut Plan) {
         Selector::All,
         ops.chain((0..60).map(|nth| get(&lasting(nth % 20)))).collect(),
     );
-    plan.set(settings::RING_ENGINES.name, 1);
+    builder.spec.set(settings::RING_ENGINES.name, 1);
     // A file that the node cannot open at all stays for the operator.
-    plan.unset(settings::EXPECT_REST.name);
+    builder.spec.unset(settings::EXPECT_REST.name);
     let (who, at) = (Selector::s(1), SimDuration::millis(rng.in_range(2_500..=6_000)));
     let is_serving = rng.chance(600_000);
     if !is_serving {
         plan.at(at, Action::Crash { who: who.clone(), power: true });
     }
-    flip_bits(rng, plan, at);
+    flip_bits(builder, plan, at);
     plan.at(at, Action::Restart(who.clone()));
     plan.power_off(who.clone()).restart(who).sleep_millis(5_000);
 }
 
 /// One node misses most writes, and its requests for the other copies are late.
-fn delay_reads(rng: &mut Rng, plan: &mut Plan) {
+fn delay_reads(builder: &mut PlanBuilder, plan: &mut Plan) {
+    let rng = &mut builder.rng;
     add_turns(rng, plan, 1);
     for client in 0..6 {
         add_client(plan, stale(), vec![get(&format!("k{}", client % 2)); 12]);
@@ -227,21 +237,23 @@ fn delay_reads(rng: &mut Rng, plan: &mut Plan) {
 }
 
 /// Some objects for one node are late: large writes, or the small ones that it misses and fetches.
-fn delay_objects(rng: &mut Rng, plan: &mut Plan) {
+fn delay_objects(builder: &mut PlanBuilder, plan: &mut Plan) {
+    let rng = &mut builder.rng;
     let late = RuleAction::Delay(DurationRange::millis(500, 2_500));
     if rng.chance(500_000) {
         add_turns(rng, plan, 5_000);
         return add_rule(plan, (others(), stale()), &[Replicate], (400_000, late));
     }
     add_turns(rng, plan, 1);
-    plan.set(settings::RING_OFFERED_KEYS.name, 1);
+    builder.spec.set(settings::RING_OFFERED_KEYS.name, 1);
     add_rule(plan, (others(), stale()), &[Replicate], (1_000_000, RuleAction::Drop));
     add_rule(plan, (others(), stale()), &[AntiEntropy], (*rng.pick(&[200_000, 400_000]), late));
 }
 
 /// Two nodes miss large writes, so two fallbacks offer the same objects. The second offer reaches
 /// the first node before its sync has ended.
-fn lose_power_in_handoffs(rng: &mut Rng, plan: &mut Plan) {
+fn lose_power_in_handoffs(builder: &mut PlanBuilder, plan: &mut Plan) {
+    let rng = &mut builder.rng;
     (plan.servers, plan.knobs.ring.quorums.sloppy, plan.disk.keep) = (5, true, 0);
     let value = "v".repeat(*rng.pick(&[200, 5_000, 5_000]));
     add_client(plan, Selector::s(3), (0..16).map(|nth| put(&format!("k{nth}"), &value)).collect());

@@ -29,6 +29,16 @@ impl RunSpec {
         RunSpec { plan: Arc::new(plan), ..self }
     }
 
+    /// Moves the settings into `plan`, where released code can see and change them. A setting that
+    /// the plan already has keeps its value, as in [`RunSpec::with_plan`].
+    pub fn move_settings_to(&mut self, plan: &mut Plan) {
+        for (name, value) in std::mem::take(&mut self.settings) {
+            if !plan.settings().contains_key(name.as_str()) {
+                plan.set(&name, value);
+            }
+        }
+    }
+
     /// What the callbacks of a system get. It lacks what [`RunSpec::key_beyond_plan`] names.
     pub fn to_plan(&self) -> Arc<Plan> {
         let RunSpec { mut plan, settings, module, .. } = self.clone();

@@ -51,6 +51,16 @@ impl RunSpec {
         Arc::make_mut(&mut self.plan)
     }
 
+    /// Sets one of [`SETTINGS`], or an [`OwnSetting`].
+    pub fn set(&mut self, name: &str, value: u64) {
+        self.settings.insert(name.into(), value);
+    }
+
+    /// Returns a setting to its default.
+    pub fn unset(&mut self, name: &str) {
+        self.settings.remove(name);
+    }
+
     /// The settings and the planted bug, as the nodes of a system with `own` settings get them.
     pub fn tuning(&self, own: &[OwnSetting]) -> Tuning {
         let names = SETTINGS.iter().map(|it| it.name).chain(own.iter().map(|it| it.name));

@@ -15,6 +15,7 @@ use labrpc::sim::{DurationRange, SimDuration};
 use sim_kit::bounds::BoundSteps;
 use sim_kit::builder::PlanBuilder;
 use sim_kit::dsl::idle_client;
+use sim_model::internal::RunSpec;
 use sim_model::plan::{Action, Engines, KvOp, Plan, Selector, Step, TriggerEvent};
 
 pub(super) const FOCUS: Focus = Focus {
@@ -42,7 +43,7 @@ fn install(builder: &mut PlanBuilder, plan: &mut Plan, _: SimDuration) {
     let has_files = builder.abilities.engines || builder.ring.is_some();
     for setting in [settings::DAMAGE_IS_UNREADABLE, settings::DAMAGE_WHILE_SERVING] {
         if has_files && builder.supports(setting.name) && rng.chance(500_000) {
-            plan.set(setting.name, 1);
+            builder.spec.set(setting.name, 1);
         }
     }
     if builder.ring.is_some() {
@@ -145,7 +146,7 @@ fn damage_service(builder: &mut PlanBuilder, plan: &mut Plan) {
             interrupt_transfers(rng, plan);
         }
         if plan.knobs.engines != Memory && rng.chance(700_000) {
-            damage_pages(rng, plan);
+            damage_pages(rng, plan, &builder.spec);
             await_repair(plan, &group);
         }
         damage_visibly(rng, plan, 0);
@@ -187,8 +188,8 @@ fn await_repair(plan: &mut Plan, group: &Selector) {
 }
 
 /// Damage that shows only when a page is read. The victim then leads, and serves those that lag.
-fn damage_pages(rng: &mut Rng, plan: &mut Plan) {
-    if !plan.settings().contains_key(settings::DAMAGE_WHILE_SERVING.name) {
+fn damage_pages(rng: &mut Rng, plan: &mut Plan, spec: &RunSpec) {
+    if !spec.settings.contains_key(settings::DAMAGE_WHILE_SERVING.name) {
         plan.power_off(victim());
     }
     for _ in 0..rng.in_range(1..=3) {

@@ -75,7 +75,11 @@ pub(crate) fn install(builder: &mut PlanBuilder, plan: &mut Plan, duration: SimD
     plan.sampled.push(format!("focus {}: {}", focus.name, focus.about));
     (focus.install)(builder, plan, duration);
     sim_kit::small_limits::vary_engine(builder, plan);
-    SETTINGS.iter().filter(|it| !builder.supports(it.name)).for_each(|it| plan.unset(it.name));
+    for setting in SETTINGS {
+        if !builder.supports(setting.name) {
+            builder.spec.unset(setting.name);
+        }
+    }
     if plan.script.is_empty() {
         plan.sleep(duration);
     }

@@ -33,7 +33,9 @@ fn install(builder: &mut PlanBuilder, plan: &mut Plan, duration: SimDuration) {
     // A value, a chunk or a piece occupies a link for about 25 ms.
     let size = rate / 40;
     plan.net.bandwidth = Some(rate);
-    plan.set(settings::LINK_QUEUE_BYTES.name, size_between(&mut builder.rng, 2 * size, 16 * size));
+    builder
+        .spec
+        .set(settings::LINK_QUEUE_BYTES.name, size_between(&mut builder.rng, 2 * size, 16 * size));
     plan.sampled.push(format!("links of {rate} bytes/s, values of about {size} bytes"));
     let (mut calm, mut end) = (SimDuration::secs(1), duration);
     if builder.ring.is_some() {
@@ -57,8 +59,9 @@ fn choose_knobs(builder: &mut PlanBuilder, plan: &mut Plan, size: u64) {
     let rng = &mut builder.rng;
     // The cost of a run grows with the copies of the data.
     plan.servers = if plan.groups == 1 { 3 } else { plan.servers };
-    plan.set(settings::APPEND_BYTES.name, size).set(settings::PAGE_BYTES.name, size);
-    plan.set(settings::SNAPSHOT_PATIENCE.name, rng.in_range(5..=7));
+    builder.spec.set(settings::APPEND_BYTES.name, size);
+    builder.spec.set(settings::PAGE_BYTES.name, size);
+    builder.spec.set(settings::SNAPSHOT_PATIENCE.name, rng.in_range(5..=7));
     let (knobs, usual, size) = (&mut plan.knobs, Knobs::default(), size as u32);
     (knobs.election, knobs.heartbeat) = (usual.election, usual.heartbeat);
     (knobs.attempt_timeout, knobs.max_sessions) = (usual.attempt_timeout, usual.max_sessions);
@@ -74,7 +77,7 @@ fn choose_knobs(builder: &mut PlanBuilder, plan: &mut Plan, size: u64) {
         knobs.snapshot_every = rng.chance(900_000).then_some(15);
         knobs.snapshot_ballast = size * rng.in_range(30..=40) as u32;
         // Otherwise a follower that lacks one entry may need the next snapshot too.
-        plan.set(settings::RAFT_RETAINED_BYTES.name, (12 * size).into());
+        builder.spec.set(settings::RAFT_RETAINED_BYTES.name, (12 * size).into());
     }
 }
 

@@ -10,7 +10,7 @@ use sim_model::system::ring::{RingKnobs, RingQuorums};
 
 /// The loss of S1 is the only fault, so all promises hold. A further
 /// client has keys that no later write repairs. Returns false if this seed has no such loss.
-pub(super) fn lose_only_one(builder: &PlanBuilder, plan: &mut Plan) -> bool {
+pub(super) fn lose_only_one(builder: &mut PlanBuilder, plan: &mut Plan) -> bool {
     let mut rng = builder.separate_rng("the only loss");
     let is_removal = match rng.below(3) {
         0 if builder.supports(settings::RING_LOST_SERVER.name) => true,
@@ -37,7 +37,8 @@ pub(super) fn lose_only_one(builder: &PlanBuilder, plan: &mut Plan) -> bool {
             plan.lose(name, class, Selector::All, Selector::All);
         }
         on_all_keys(plan, put);
-        plan.set(settings::RING_LOST_SERVER.name, 1).power_off(who);
+        builder.spec.set(settings::RING_LOST_SERVER.name, 1);
+        plan.power_off(who);
         plan.invoke(client, KvOp::SetVirtualNodes { server: 1, count: 0, range: None });
         (0..3).for_each(|_| on_all_keys(plan, get));
     } else {

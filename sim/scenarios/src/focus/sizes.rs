@@ -12,6 +12,7 @@ use labrpc::settings;
 use labrpc::sim::SimDuration;
 use sim_kit::builder::PlanBuilder;
 use sim_kit::small_limits::{self, size_between};
+use sim_model::internal::RunSpec;
 use sim_model::plan::{Engines, KvOp, Op, Plan, PlannedOp};
 use sim_model::system::ring::RingQuorums;
 
@@ -28,9 +29,9 @@ fn install(builder: &mut PlanBuilder, plan: &mut Plan, duration: SimDuration) {
         frequent_snapshots(builder, plan);
     }
     if builder.abilities.engines {
-        choose_engines(&mut builder.rng, plan);
+        choose_engines(builder, plan);
         if builder.abilities.transactions && builder.rng.chance(100_000) {
-            return cross_fixed_limits(plan, duration);
+            return cross_fixed_limits(plan, &mut builder.spec, duration);
         }
     }
     small_limits::lower(builder, plan);
@@ -51,7 +52,7 @@ fn install(builder: &mut PlanBuilder, plan: &mut Plan, duration: SimDuration) {
         plan.knobs.change_log_bytes = size_between(rng, 500, 3_000) as u32;
         let pages = (0..60).map(|_| read_page(rng, builder.abilities.transactions)).collect();
         add_steady_client(plan, duration, pages);
-        limit_receipts(rng, plan);
+        limit_receipts(rng, plan, &mut builder.spec);
     }
     for op in plan.clients.iter_mut().flat_map(|client| &mut client.ops) {
         if let Op::Write { size, .. } = op {
@@ -60,7 +61,8 @@ fn install(builder: &mut PlanBuilder, plan: &mut Plan, duration: SimDuration) {
     }
 }
 
-fn choose_engines(rng: &mut Rng, plan: &mut Plan) {
+fn choose_engines(builder: &mut PlanBuilder, plan: &mut Plan) {
+    let rng = &mut builder.rng;
     let knobs = &mut plan.knobs;
     knobs.engines =
         *rng.pick(&[Engines::Memory, Engines::Disk, Engines::Disk, Engines::Alternating]);
@@ -72,8 +74,8 @@ fn choose_engines(rng: &mut Rng, plan: &mut Plan) {
     knobs.buffer_bytes = size_between(rng, 3_000, 20_000) as u32;
     knobs.chunk = size_between(rng, 128, 4_000) as u32;
     if rng.chance(500_000) {
-        plan.set(settings::SCRUB_PAUSE_MILLIS.name, rng.in_range(500..=3_000));
-        plan.set(settings::SCRUB_STEP_BYTES.name, size_between(rng, 100, 2_000));
+        builder.spec.set(settings::SCRUB_PAUSE_MILLIS.name, rng.in_range(500..=3_000));
+        builder.spec.set(settings::SCRUB_STEP_BYTES.name, size_between(rng, 100, 2_000));
     }
 }
 
@@ -104,11 +106,11 @@ fn read_page(rng: &mut Rng, can_watch: bool) -> KvOp {
 }
 
 /// Only one client repeats its appends. Others could evict its receipt before the repetition.
-fn limit_receipts(rng: &mut Rng, plan: &mut Plan) {
+fn limit_receipts(rng: &mut Rng, plan: &mut Plan, spec: &mut RunSpec) {
     if plan.groups == 1 {
         return;
     }
-    plan.set(settings::RECEIPTS.name, rng.in_range(1..=3));
+    spec.set(settings::RECEIPTS.name, rng.in_range(1..=3));
     for (nth, client) in plan.clients.iter_mut().enumerate() {
         for op in &mut client.ops {
             if let Op::Kv { op, .. } = op
@@ -126,7 +128,7 @@ fn limit_receipts(rng: &mut Rng, plan: &mut Plan) {
 
 /// The largest key, value and reply belong to the interface of a store, and a block of checksums
 /// to the format of the disk engine. They are no settings, so the data has to be as large.
-fn cross_fixed_limits(plan: &mut Plan, duration: SimDuration) {
+fn cross_fixed_limits(plan: &mut Plan, spec: &mut RunSpec, duration: SimDuration) {
     let key = "z".repeat(MAX_KEY);
     let append = |value: &str| KvOp::Append { key: key.clone(), value: value.into() };
     let read = KvOp::txn(vec![PlannedOp::get(&key); MAX_BATCH_BYTES / MAX_VALUE + 1]);
@@ -134,7 +136,7 @@ fn cross_fixed_limits(plan: &mut Plan, duration: SimDuration) {
         (put(key.clone(), 0, MAX_VALUE as u64 - 2), KvOp::Delete { key: key.clone() });
     let ops = vec![write, append("1"), append("2"), read, delete];
     add_steady_client(plan, SimDuration(duration.0 / 2), ops);
-    plan.unset(settings::SCRUB_PAUSE_MILLIS.name);
+    spec.unset(settings::SCRUB_PAUSE_MILLIS.name);
     let knobs = &mut plan.knobs;
     (knobs.chunk, knobs.shard_chunk, knobs.transfer_rate) = (300_000, 300_000, None);
     (knobs.snapshot_bytes, knobs.buffer_bytes) = (Some(20_000), 1 << 20);

@@ -132,7 +132,7 @@ fn swarm(builder: &mut PlanBuilder) -> Plan {
     let mut plan = sample_ring(builder);
     let abilities = builder.ring_abilities;
     sample_clients(&mut builder.rng, &mut plan, abilities);
-    sample_storage(builder, &mut plan);
+    sample_storage(builder, &plan);
     if crate::focus::install(builder, &mut plan, DURATION) {
         return plan;
     }

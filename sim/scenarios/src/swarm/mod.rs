@@ -277,7 +277,7 @@ fn limit_sessions(builder: &PlanBuilder, plan: &mut Plan) {
 }
 
 /// For some seeds, servers keep their state in files, and send snapshots in small chunks.
-fn choose_engines(builder: &PlanBuilder, plan: &mut Plan) {
+fn choose_engines(builder: &mut PlanBuilder, plan: &mut Plan) {
     let mut rng = builder.separate_rng("engines");
     if !builder.abilities.engines || !rng.chance(ENGINES) {
         return;
@@ -366,7 +366,7 @@ fn add_faults(builder: &mut PlanBuilder, mut plan: Plan, systems: &[AppliesTo]) 
         summarize(&mut plan, "faults: slow services".into());
     }
     if plan.clients.iter().any(|client| client.is_kv()) {
-        start_calmly(&mut plan, earlier_faults);
+        start_calmly(builder, &mut plan, earlier_faults);
     }
     small_limits::add_to_some(builder, &mut plan);
     plan.sleep(FAULT_DURATION);
@@ -376,9 +376,9 @@ fn add_faults(builder: &mut PlanBuilder, mut plan: Plan, systems: &[AppliesTo]) 
 
 /// Delays the triggers, and the faults from this position on. Some nemeses let no leader live long
 /// enough to open sessions and to assign shards.
-fn start_calmly(plan: &mut Plan, first_fault: usize) {
+fn start_calmly(builder: &mut PlanBuilder, plan: &mut Plan, first_fault: usize) {
     let millis = if plan.groups > 1 { 3_000 } else { 2_000 };
-    plan.set(settings::TRIGGERS_FROM_MILLIS.name, millis);
+    builder.spec.set(settings::TRIGGERS_FROM_MILLIS.name, millis);
     for fault in &mut plan.faults[first_fault..] {
         fault.at.0 += Duration::from_millis(millis);
     }
@@ -463,7 +463,7 @@ fn failing_disks(builder: &mut PlanBuilder, plan: &mut Plan) {
     if builder.supports(settings::FAILED_SYNC_KEEPS_CACHE.name)
         && builder.separate_rng("failed syncs").chance(500_000)
     {
-        plan.set(settings::FAILED_SYNC_KEEPS_CACHE.name, 1);
+        builder.spec.set(settings::FAILED_SYNC_KEEPS_CACHE.name, 1);
     }
     let mut at = builder.rng.in_range(500_000..=4_000_000);
     while at < FAULT_DURATION.0.as_micros() as u64 {
@@ -531,6 +531,7 @@ pub fn single_nemesis(suite: &Suite, nemesis: &str, seed: u64) -> Option<Plan> {
     plan.sampled = vec![format!("nemesis {}: {}", nemesis.name, nemesis.about)];
     let mut builder = PlanBuilder::new(swarm.name, seed, &*suite.system);
     (nemesis.install)(&mut builder, &mut plan, FAULT_DURATION);
+    builder.spec.move_settings_to(&mut plan);
     Some(plan)
 }
 
