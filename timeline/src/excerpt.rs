@@ -3,7 +3,8 @@
 //! This module only chooses the line. Its caller decides whether the file can be trusted, and reads
 //! it.
 
-use crate::story::{awaited_lane, tester_note};
+use crate::note::SimulatorNote;
+use crate::story::awaited_lane;
 use crate::{Causality, EventKind, Timeline, story};
 
 /// A line of source, and the event that it belongs to.
@@ -27,7 +28,10 @@ impl Excerpt {
             return Some(Excerpt::at(place, "the first place in the message above".into()));
         }
         let (story, events) = (story(timeline), &timeline.events);
-        let noted = |at: &usize| Some((first_place(tester_note(&events[*at])?)?, *at));
+        let noted = |at: &usize| match events[*at].simulator_note() {
+            Some(SimulatorNote::Tester(text)) => Some((first_place(text)?, *at)),
+            _ => None,
+        };
         if let Some((place, at)) = story.iter().rev().find_map(noted) {
             return Some(Excerpt::at(place, format!("which e{} names", timeline.number(at))));
         }

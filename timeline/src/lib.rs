@@ -15,11 +15,13 @@
 #![warn(missing_docs)]
 
 mod causality;
+mod compat;
 mod excerpt;
 mod explanation;
 pub mod export;
 pub mod lines;
 mod model;
+mod note;
 pub mod page;
 pub mod protocol;
 mod story;
@@ -39,5 +41,6 @@ pub use story::story;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::excerpt::Excerpt;
-    pub use crate::story::{DELAYED, MALFORMED, SCHEDULER, TESTER, story_within};
+    pub use crate::note::SimulatorNote;
+    pub use crate::story::{DELAYED, MALFORMED, story_within};
 }

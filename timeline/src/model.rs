@@ -242,11 +242,10 @@ impl Timeline {
             EventKind::Send => format!("{node} sends to {peer}: {text}"),
             EventKind::Receive => format!("{node} receives from {peer}: {text}"),
             EventKind::Drop => format!("{node} does not receive from {peer}: {text}"),
-            // The laboratory has printed this, and not the node.
-            _ if crate::story::is_of_laboratory(&self.events[event]) => {
-                format!("{node}: {}", &text[crate::PRINTS.len()..])
-            }
-            _ => format!("{node}: {text}"),
+            _ => match self.events[event].simulator_note() {
+                Some(note) => format!("{node}: {note}"),
+                None => format!("{node}: {text}"),
+            },
         }
     }
 

@@ -6,6 +6,7 @@
 //! some of these events lie outside the causal past of the last one.
 
 use crate::DeliveryOutcome::{Cut, Duplicated, Late, Lost};
+use crate::note::SimulatorNote;
 use crate::{Causality, EventKind, FailedCheck, StateChange, Timeline, TimelineEvent};
 use std::collections::BTreeSet;
 
@@ -14,15 +15,11 @@ const MOST: usize = 12;
 
 /// In the text of a message, this precedes what is wrong with the message.
 pub const MALFORMED: &str = "MALFORMED: ";
-/// A printed line that begins with this says what the laboratory has done to a program.
-pub const TESTER: &str = "tester: ";
-/// Like [`TESTER`], for a change in the order of threads. Most of these are harmless.
-pub const SCHEDULER: &str = "scheduler: ";
 /// An event that begins with this ends a delay. It is a note if the thread has missed a write.
 pub const DELAYED: &str = "a goroutine was delayed before a lock";
-/// A story has such a change only if the violation follows within this many nanoseconds.
+/// A story has a scheduler note only if the violation follows within this many nanoseconds.
 const RACE_WINDOW: u64 = 3_000_000;
-/// A story has the last such note, and the one before it if the violation follows this soon.
+/// A story has the last delay note, and the one before it if the violation follows this soon.
 const DELAY_WINDOW: u64 = 300_000_000;
 
 /// Returns at most twelve events, in order, and at least five if the run has that many before its
@@ -124,13 +121,13 @@ fn oddities(timeline: &Timeline, violation: &FailedCheck) -> Vec<Vec<usize>> {
         (0..events.len()).rev().filter(|at| is(&events[*at])).take(count).collect()
     };
     let mut threads = vec![
-        latest(3, &|it| tester_note(it).is_some()),
+        latest(3, &|it| matches!(it.simulator_note(), Some(SimulatorNote::Tester(_)))),
         latest(1, &|it| it.kind == EventKind::Receive && it.text.contains(MALFORMED)),
     ];
     let last = &timeline.events[violation.event];
     threads.push(latest(2, &|it| {
         let is_close = it.lane == last.lane && last.time.saturating_sub(it.time) <= RACE_WINDOW;
-        is_close && printed_after(SCHEDULER, it).is_some()
+        is_close && matches!(it.simulator_note(), Some(SimulatorNote::Scheduler(_)))
     }));
     let delays = latest(2, &|it| it.kind == EventKind::Note && it.text.starts_with(DELAYED));
     let is_close = |at: &&usize| last.time.saturating_sub(events[**at].time) <= DELAY_WINDOW;
@@ -149,18 +146,6 @@ fn oddities(timeline: &Timeline, violation: &FailedCheck) -> Vec<Vec<usize>> {
         threads.push(latest(3, &|it| it.kind == EventKind::Receive));
     }
     threads
-}
-
-pub(crate) fn tester_note(event: &TimelineEvent) -> Option<&str> {
-    printed_after(TESTER, event)
-}
-
-pub(crate) fn is_of_laboratory(event: &TimelineEvent) -> bool {
-    [TESTER, SCHEDULER].iter().any(|start| printed_after(start, event).is_some())
-}
-
-fn printed_after<'a>(start: &str, event: &'a TimelineEvent) -> Option<&'a str> {
-    event.text.strip_prefix(crate::PRINTS).filter(|_| event.is_output())?.strip_prefix(start)
 }
 
 /// If the laboratory has ended the run after a wait: the node that its message blames. That is the

@@ -10,7 +10,7 @@ use labrpc::{Event, Request, Rng, Role, lock};
 use sim::internal::CodeAct;
 use sim::prelude::*;
 use sim::system::ServiceObserver;
-use sim::timeline::internal::{SCHEDULER, TESTER};
+use sim::timeline::internal::SimulatorNote;
 use sim_wasm::internal::GuestProbes;
 use sim_wasm::{GuestChannel, GuestFailure, GuestFrame, GuestInput, GuestSetup};
 use std::collections::BTreeMap;
@@ -50,7 +50,7 @@ pub(crate) struct CommonFrames {
 
 /// Adds an event that reports show among their key events. It does not change the run.
 pub(crate) fn note(text: &str) {
-    labrpc::sim::print(format_args!("{TESTER}{text}\n"));
+    labrpc::sim::print(format_args!("{}\n", SimulatorNote::Tester(text)));
 }
 
 impl GoProcess {
@@ -166,10 +166,8 @@ impl CommonFrames {
             (STUCK, []) => return Err(process.failure(DEADLOCK, &text())),
             (REMARK, []) => note(&process.part.checkout.with_paths(&text())),
             (OVERTAKE, []) => {
-                let moment = text();
-                labrpc::sim::print(format_args!(
-                    "{SCHEDULER}another goroutine overtakes one {moment}\n"
-                ));
+                let change = format!("another goroutine overtakes one {}", text());
+                labrpc::sim::print(format_args!("{}\n", SimulatorNote::Scheduler(&change)));
             }
             _ => return Err(process.intrusion()),
         }

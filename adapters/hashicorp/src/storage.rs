@@ -4,7 +4,7 @@ use crate::frames::{self, ANSWER, ENTRY, SNAPSHOT, VOTE};
 use crate::state::{GoServer, GoServerNotes};
 use bytes::Bytes;
 use labrpc::{EntryPayload, Event, Index, Members, NodeId, Term};
-use sim::timeline::internal::TESTER;
+use sim::timeline::internal::SimulatorNote;
 use sim_library::{LogRecord, StoredEntry, StoredSnapshot};
 use sim_wasm::GuestFrame;
 
@@ -16,10 +16,11 @@ impl GoServer {
         let image = self.store.image();
         let (Term(term), vote, last_vote) = image.vote;
         if let (None, true, candidate @ 1..) = (vote, last_vote / IDS == term, last_vote % IDS) {
-            labrpc::sim::print(format_args!(
-                "{TESTER}the disk has half a vote: its term T{term}, but the candidate S{candidate} of \
-                 an earlier vote. The checks count that as a vote for nobody\n"
-            ));
+            let text = format!(
+                "the disk has half a vote: its term T{term}, but the candidate S{candidate} of \
+                 an earlier vote. The checks count that as a vote for nobody"
+            );
+            labrpc::sim::print(format_args!("{}\n", SimulatorNote::Tester(&text)));
         }
         self.input.send_frame(VOTE, &[term, last_vote / IDS, last_vote % IDS], &[]);
         let send = |kind, head: &Bytes, rest: &[u8]| {

@@ -18,7 +18,7 @@ use sim::plan::Plan;
 use sim::scenario::{PlanBuilder, Scenario, Suite};
 use sim::system::ServiceObserver;
 use sim::system::black_box::BlackBoxUnderTest;
-use sim::timeline::internal::TESTER;
+use sim::timeline::internal::SimulatorNote;
 use sim_wasm::internal::{DATA_RACE, ProgramProbes};
 use sim_wasm::{GUEST_CHECKS, GoBuild, GuestFailure, GuestInput, GuestModule, GuestSetup};
 use std::path::{Path, PathBuf};
@@ -74,7 +74,7 @@ impl ProgramHost for ModuleHost {
             if input.backlog() < MAX_BACKLOG {
                 input.send_line(line);
             } else {
-                labrpc::sim::print(format_args!("{TESTER}{LOST_INPUT}\n"));
+                labrpc::sim::print(format_args!("{}\n", SimulatorNote::Tester(LOST_INPUT)));
             }
         };
         let relay = NodeRelay::start(cluster, env.clone(), Box::new(write));

@@ -4,6 +4,7 @@
 //! bound, because the program may write without end or never read.
 
 use rustix::process::{Pid, Signal, kill_process_group};
+use sim::timeline::internal::SimulatorNote;
 use std::collections::VecDeque;
 use std::ffi::OsString;
 use std::io::{self, Read, Write};
@@ -127,7 +128,7 @@ impl NodeProcess {
             self.backlog.extend(line);
             self.backlog.push_back(b'\n');
         } else {
-            labrpc::sim::print(format_args!("{}{LOST_INPUT}\n", sim::timeline::internal::TESTER));
+            labrpc::sim::print(format_args!("{}\n", SimulatorNote::Tester(LOST_INPUT)));
         }
     }
 
