@@ -126,9 +126,8 @@ impl Filling {
         let is_on_disk = rng.chance(500_000);
         if builder.ring.is_some() {
             builder.spec.set(settings::RING_ENGINES.name, is_on_disk.into());
-            builder
-                .spec
-                .set(settings::RING_BUFFER_BYTES.name, size_between(&mut rng, 8_000, 200_000));
+            let buffer_bytes = size_between(&mut rng, 8_000, 200_000);
+            builder.spec.set(settings::RING_BUFFER_BYTES.name, buffer_bytes);
         } else {
             let knobs = &mut plan.knobs;
             knobs.engines = if is_on_disk { Engines::Disk } else { Engines::Memory };
@@ -139,9 +138,8 @@ impl Filling {
             (knobs.snapshot_every, knobs.pre_vote, knobs.change_log_bytes) = (None, true, 0);
             knobs.operation_timeout = SimDuration::secs(8);
         }
-        builder
-            .spec
-            .set(settings::ENGINE_SEGMENT_BYTES.name, size_between(&mut rng, 256, MARGIN / 16));
+        let segment_bytes = size_between(&mut rng, 256, MARGIN / 16);
+        builder.spec.set(settings::ENGINE_SEGMENT_BYTES.name, segment_bytes);
         builder.spec.set(settings::ENGINE_NODE_BYTES.name, size_between(&mut rng, 64, 400));
         builder.spec.set(settings::ROOM_MARGIN_BYTES.name, MARGIN);
         builder.spec.set(settings::DISK_ROOM_LEFT.name, rng.in_range(MARGIN / 2..=2 * MARGIN));

@@ -63,9 +63,8 @@ fn ring_swarm(builder: &mut PlanBuilder) -> Plan {
     let servers = *builder.rng.pick(&[3, 3, 4]);
     let mut plan = ring_plan(builder, servers, RingKnobs { rewrite_bytes, ..RingKnobs::default() });
     builder.spec.set(settings::RING_ENGINES.name, *builder.rng.pick(&[0, 1, 1, 2]));
-    builder
-        .spec
-        .set(settings::RING_BUFFER_BYTES.name, size_between(&mut builder.rng, 2_000, 16_000));
+    let buffer_bytes = size_between(&mut builder.rng, 2_000, 16_000);
+    builder.spec.set(settings::RING_BUFFER_BYTES.name, buffer_bytes);
     tell(builder, plan, RING_STORIES)
 }
 

@@ -33,9 +33,8 @@ fn install(builder: &mut PlanBuilder, plan: &mut Plan, duration: SimDuration) {
     // A value, a chunk or a piece occupies a link for about 25 ms.
     let size = rate / 40;
     plan.net.bandwidth = Some(rate);
-    builder
-        .spec
-        .set(settings::LINK_QUEUE_BYTES.name, size_between(&mut builder.rng, 2 * size, 16 * size));
+    let queue_bytes = size_between(&mut builder.rng, 2 * size, 16 * size);
+    builder.spec.set(settings::LINK_QUEUE_BYTES.name, queue_bytes);
     plan.sampled.push(format!("links of {rate} bytes/s, values of about {size} bytes"));
     let (mut calm, mut end) = (SimDuration::secs(1), duration);
     if builder.ring.is_some() {
