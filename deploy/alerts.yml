@@ -8,11 +8,11 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
+          summary: "{{ $labels.instance }} is not responding"
           description: >-
-            The other servers of the group continue while a majority runs. Read the end of the
-            node's log, and restart the node with `shardlab cluster restart`. If it refuses its
-            disk, use `shardlab cluster replace`. In a ring, use `ring start` and `ring replace`.
+            The group keeps working as long as a majority is up. Read the end of the node's log, and
+            restart the node with `shardlab cluster restart`. If it cannot start from its disk, use
+            `shardlab cluster replace`. In a ring, use `ring start` and `ring replace`.
 
       - alert: ShardlabNoLeader
         expr: max by (role) (shardlab_server_has_leader) == 0
@@ -21,9 +21,9 @@ groups:
         annotations:
           summary: "{{ $labels.role }} has no leader"
           description: >-
-            Its shards can be neither read nor written. A majority of its servers is down, or they
-            cannot reach each other. Run `shardlab cluster status`, start the servers that are down,
-            and check the network between the others.
+            The group's shards are unavailable. A majority of its servers is down, or they cannot
+            reach each other. Run `shardlab cluster status`, start the servers that are down, and
+            check the network between the others.
 
       - alert: ShardlabNodeCutOff
         expr: >-
@@ -32,7 +32,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.node }} does not hear from the leader of its group"
+          summary: "{{ $labels.node }} has lost contact with its leader"
           description: >-
             The group works, but tolerates fewer failures. The node's log names the peers that it
             cannot reach, and why: check the network, the certificates and the shared secret.
@@ -41,7 +41,7 @@ groups:
         expr: max by (role) (increase(shardlab_server_leader_changes_seen_total[15m])) > 4
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.role }} often changes its leader"
+          summary: "{{ $labels.role }} changes leaders frequently"
           description: >-
             Each change interrupts the group. Usual causes are a slow disk (see
             `shardlab_disk_wal_fsync_duration_seconds`), an overloaded machine, or a network that
@@ -56,9 +56,9 @@ groups:
         annotations:
           summary: "{{ $labels.node }} is {{ $value }} entries behind its group"
           description: >-
-            If the leader fails, the node cannot replace it soon. If the number falls, the node is
-            catching up, and you can wait. Otherwise its disk, CPU or network is too slow: compare
-            it with the other servers of the group.
+            If the leader fails, the node cannot replace it soon. If the lag is shrinking, the node
+            is catching up, and you can wait. Otherwise its disk, CPU or network is too slow:
+            compare it with the other servers of the group.
 
       - alert: ShardlabSlowDisk
         expr: >-
@@ -67,10 +67,11 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.node }} needs {{ $value | humanizeDuration }} to sync its log"
+          summary: "{{ $labels.node }} takes {{ $value | humanizeDuration }} to sync its log"
           description: >-
             Every write waits for the disks of a majority. Find out which process uses the disk, or
-            move the data directory to a faster one. Above the election timeout, leaders change.
+            move the data directory to a faster one. Syncs that exceed the election timeout cause
+            leader changes.
 
       - alert: ShardlabDiskNearlyFull
         # Nodes of earlier releases report only the free space.
@@ -79,12 +80,11 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "The disk of {{ $labels.node }} has only {{ $value | humanizePercentage }} left"
+          summary: "The disk on {{ $labels.node }} has only {{ $value | humanizePercentage }} left"
           description: >-
             A store with a full disk refuses writes. Delete keys or free some space, but delete
-            nothing in the data directory.
-            If the data has grown, add a group with `shardlab cluster join`, and it takes
-            over shards. In a ring, use `shardlab ring join`.
+            nothing in the data directory. If the data has grown, add a group with
+            `shardlab cluster join` to take over shards. In a ring, use `shardlab ring join`.
 
       - alert: ShardlabRequestsFail
         expr: >-
@@ -97,28 +97,28 @@ groups:
           description: >-
             Look at the other alerts first: a group without a leader or a slow disk is the usual
             cause. The outcome `unknown` means that a write may have been executed, so clients must
-            check before they repeat it.
+            check before they retry.
 
       - alert: ShardlabOverload
         expr: sum by (role) (rate(shardlab_server_proposals_failed_total[5m])) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The leader of {{ $labels.role }} refuses writes"
+          summary: "The leader of {{ $labels.role }} is refusing writes"
           description: >-
             More writes arrive than the group can commit, or some are too large. Reduce the load, or
-            add a group with `shardlab cluster join`, and it takes over shards.
+            add a group with `shardlab cluster join` to take over shards.
 
       - alert: ShardlabMoveStuck
         expr: min by (role) (shardlab_shards{state="incoming"}) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.role }} still waits for {{ $value }} shards"
+          summary: "{{ $labels.role }} is still waiting for {{ $value }} shards"
           description: >-
             Until the shards arrive, their keys can be neither read nor written. Their previous
-            owner must run and be reachable, even if it has left the configuration. The log of the
-            group's leader names the shards and the owner.
+            owner must be running and reachable, even if it has left the configuration. The log of
+            the group's leader names the shards and the owner.
 
       - alert: ShardlabFileDescriptors
         expr: process_open_fds{job="shardlab"} / process_max_fds{job="shardlab"} > 0.8
@@ -127,7 +127,7 @@ groups:
         annotations:
           summary: "{{ $labels.node }} uses {{ $value | humanizePercentage }} of its descriptors"
           description: >-
-            The node soon refuses connections. Raise its limit (`ulimit -n`, or `LimitNOFILE` of
+            The node will soon refuse connections. Raise its limit (`ulimit -n`, or `LimitNOFILE` in
             systemd), or find the clients that open too many connections.
 
       - alert: ShardlabCertificateExpires
@@ -157,7 +157,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "A node of the ring does not hear {{ $value }} of the members"
+          summary: "A ring node has lost contact with {{ $value }} of the members"
           description: >-
             Some keys have fewer copies, and hints and tombstones pile up. `shardlab ring status`
             names the members. Start them, or use `ring replace` for a lost disk and `ring remove`
@@ -171,8 +171,8 @@ groups:
         annotations:
           summary: "{{ $labels.node }} cannot hand off its keys"
           description: >-
-            Strict reads miss these writes, and no move can end. Check that all members are up, and
-            that their disks and links keep up with the writes.
+            Strict reads miss these writes, and no move can finish. Check that all members are up,
+            and that their disks and links keep up with the writes.
 
       - alert: ShardlabRingTombstonesStay
         expr: >-
@@ -181,7 +181,8 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.node }} cannot forget its deleted keys"
+          summary: "{{ $labels.node }} cannot garbage-collect its tombstones"
           description: >-
-            They take space and slow scans down. A collection needs a reply from every member within
-            a second: look for a dead or slow one with `shardlab ring status`.
+            Tombstones take up space and slow down scans. Collecting them requires a reply from
+            every member within a second, so look for a dead or slow one with
+            `shardlab ring status`.

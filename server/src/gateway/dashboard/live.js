@@ -105,7 +105,7 @@ const ACTIONS = {
   kill: ["Kill", "It stops at once, as in a crash. Acknowledged writes survive."],
   stop: ["Stop", "It transfers its leadership first, and stays down until you restart it."],
   restart: ["Restart", "It stops if it is running, and starts again with its data."],
-  replace: ["Replace", "A new server takes its place for good. Its name cannot be used again."],
+  replace: ["Replace", "A new server permanently replaces it. Its name cannot be used again."],
   join: ["Join", "It takes over shards from the other groups."],
   leave: ["Leave", "The other groups take over its shards. Keep its nodes until they have."],
 };
