@@ -12,10 +12,10 @@ pub(crate) fn add_option(program: Command) -> Command {
             return command;
         }
         let is_run = command.get_name() == "run";
-        let mut help = "Test the Go server that this file describes, or `shardlab.toml` in this \
+        let mut help = "Test the Go server described by this file, or by `shardlab.toml` in this \
                         directory"
             .to_owned();
-        help.extend(is_run.then_some(". The defaults are those of --go"));
+        help.extend(is_run.then_some(". Uses the same defaults as --go"));
         let option = (Arg::new("system").long("system").value_name("PATH").help_heading(None))
             .value_parser(value_parser!(PathBuf))
             .conflicts_with_all(["bin", "go", "probes"]);

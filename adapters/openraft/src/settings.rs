@@ -8,7 +8,7 @@ use sim::system::OwnSetting;
 pub const EAGER_PURGE: OwnSetting = OwnSetting::new(
     "openraft.eager_purge",
     &[0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1],
-    "1: the log obeys `purge` at once, even before the snapshot is stored",
+    "1: the log applies `purge` at once, even before the snapshot is stored",
 );
 pub const GUARD: OwnSetting = OwnSetting::new(
     "openraft.guard_appends",

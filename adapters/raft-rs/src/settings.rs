@@ -34,7 +34,7 @@ pub const DEMOTE: OwnSetting =
 pub const STEP_DOWN: OwnSetting = OwnSetting::new(
     "raft-rs.step_down",
     &[1, 1, 1, 0],
-    "1: the application makes a follower of a leader that is no voter",
+    "1: the application demotes a leader that is not a voter",
 );
 pub const HOLD: OwnSetting = OwnSetting::new(
     "raft-rs.hold_messages",

@@ -16,20 +16,25 @@ use std::time::Duration;
 use userio::internal::{FileDraft, WriteRule};
 
 const HELP: &str = "\
-Without --rate, each client starts its next operation when the previous one completes (closed
-loop). If the cluster stalls, the clients send nothing, so the percentiles miss the operations that
-users would have sent (coordinated omission). With --rate, operations are due at fixed or random
-times (open loop). Latency starts at the due time, even if no client was free.
+Without --rate, each client starts its next operation when the previous one completes (a closed
+loop). Clients stop sending while the cluster is stalled, so the percentiles understate the delays
+that real users would see. This is known as coordinated omission.
 
-Exit codes: 0 success; 1 the keys of a history already exist, or a file is not writable; 2 usage
-error; 3 no connection, or no operation completed.";
+With --rate, operations are scheduled at fixed or random times (an open loop). Latency is measured
+from the scheduled time, so it includes any time spent waiting for a free client.
+
+Exit codes:
+  0  success
+  1  the keys for --history already exist, or a file is not writable
+  2  usage error
+  3  could not connect, or no operation completed";
 
 /// Run a load test and report throughput and latency. Ctrl-C ends the test early and prints the
 /// results so far.
 #[derive(Parser)]
 #[command(after_help = HELP)]
 pub struct BenchArgs {
-    /// Set the number of clients. Each executes its operations sequentially.
+    /// Number of concurrent clients. Each client runs one operation at a time.
     #[arg(long, value_name = "N", default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..=4096))]
     clients: u32,
     /// Start this many operations per second (open loop) [default: closed loop]
@@ -38,33 +43,34 @@ pub struct BenchArgs {
     /// Start operations at fixed intervals, or at random intervals like independent users.
     #[arg(long, value_enum, default_value_t = Intervals::Fixed, requires = "rate")]
     arrivals: Intervals,
-    /// Set the number of keys.
+    /// Number of distinct keys to use.
     #[arg(long, value_name = "N", default_value_t = 1_000)]
     keys: u64,
-    /// Select keys by Zipf's law: the nth key with a probability proportional to 1/n^EXPONENT
-    /// [default: uniform]
+    /// Pick keys from a Zipf distribution, in which the nth key's probability is proportional to
+    /// 1/n^EXPONENT [default: uniform]
     #[arg(long, value_name = "EXPONENT", num_args = 0..=1, default_missing_value = "0.99")]
     zipf: Option<f64>,
-    /// Set the prefix of all keys. With --history, the cluster must not contain keys with this
-    /// prefix [default: `bench/`, or a new random prefix with --history; in a ring, under `lww/`]
+    /// Prefix for all keys. If you use --history, the cluster must not already contain keys with
+    /// this prefix [default: `bench/`, or a new random prefix with --history; in a ring, under
+    /// `lww/`]
     #[arg(long)]
     prefix: Option<String>,
-    /// Set the size of values in bytes.
+    /// Size of each value, in bytes.
     #[arg(long, value_name = "BYTES", default_value_t = 100)]
     value_size: usize,
-    /// Set the percentage of reads. The other operations are puts.
+    /// Percentage of operations that are reads. The rest are puts.
     #[arg(long, value_name = "PERCENT", default_value_t = 50)]
     reads: u32,
-    /// Set the duration of the measurement.
+    /// How long to measure for.
     #[arg(long = "for", value_name = "DURATION", value_parser = positive_duration, default_value = "10s")]
     duration: Duration,
-    /// Run this long before the measurement starts.
+    /// How long to run before the measurement starts.
     #[arg(long, value_name = "DURATION", value_parser = duration, default_value = "2s")]
     warm_up: Duration,
-    /// Skip the step that writes every key once before the start.
+    /// Skip the initial phase that writes every key once.
     #[arg(long)]
     no_load: bool,
-    /// Set the seed for the operations and the random intervals.
+    /// Random seed for choosing the operations and their arrival times.
     #[arg(long, default_value_t = 0)]
     seed: u64,
     /// Write the results to this file as JSON.
@@ -74,14 +80,14 @@ pub struct BenchArgs {
     /// --no-load.
     #[arg(long, value_name = "FILE")]
     history: Option<PathBuf>,
-    /// Connect to this node of the cluster. Repeat the option for alternatives [env:
-    /// SHARDLAB_ENDPOINT]
+    /// Connect to the cluster through this node. Repeat the option to list fallback nodes
+    /// [env: SHARDLAB_ENDPOINT]
     #[arg(long, alias = "entry", value_name = "HOST:PORT")]
     endpoint: Vec<String>,
-    /// Use the cluster or ring in this directory on this machine [env: SHARDLAB_DIR]
+    /// Use the local cluster or ring stored in this directory [env: SHARDLAB_DIR]
     #[arg(long, value_name = "DIR", conflicts_with = "endpoint")]
     dir: Option<PathBuf>,
-    /// Limit the time of each operation, including retries.
+    /// Timeout for each operation, including retries.
     #[arg(long, value_name = "DURATION", value_parser = positive_duration, default_value = "10s")]
     timeout: Duration,
     /// Read the cluster's shared secret from this file. Not needed with --dir [env:

@@ -11,28 +11,28 @@ use server::key_text::json_line;
 use server::ring::RingFile;
 use std::path::{Path, PathBuf};
 
-/// Show the content of a node's data directory, and verify all checksums. Exits with 1 if a file is
-/// damaged or missing.
+/// Show the contents of a node's data directory and verify its checksums. Exits with 1 if a file is
+/// corrupt or missing.
 ///
-/// Changes nothing, and also works while the node is running. Shows the owner, the term, the vote,
-/// the snapshot, the log after the snapshot, and the state of the service. For a node of a ring,
-/// shows its members, its checkpoint and the number of its keys.
+/// The command is read-only, so you can use it while the node is running. It shows which node owns
+/// the directory, along with that node's term, vote, snapshot, log and service state. For a ring
+/// node, it shows the members, the checkpoint and the number of keys.
 ///
-/// The disk does not record how much of the log is committed, so the state includes the whole log.
-/// The last entries may never be committed: other servers can replace them. Use --at to exclude
-/// them.
+/// Because the commit index is not stored on disk, the state is computed by applying the whole log.
+/// It may therefore include uncommitted entries that another leader later replaces. Use --at to
+/// stop at an earlier entry.
 #[derive(Parser)]
 pub struct InspectArgs {
-    /// Data directory of the node, for example `data/g1-1`.
+    /// The node's data directory, for example `data/g1-1`.
     dir: PathBuf,
-    /// Print only the keys of the node and their values, as `kv scan` does. With --json, adds them
-    /// to the other content.
+    /// Print only the node's keys and values, as `kv scan` does. With --json, include them
+    /// alongside the usual output.
     #[arg(long)]
     keys: bool,
     /// Print the keys percent-encoded, as `kv scan --encoded` does.
     #[arg(long, requires = "keys", conflicts_with = "json")]
     encoded: bool,
-    /// Compute the state after this entry of the log [default: the last entry]
+    /// Show the state as of this log entry [default: the last entry]
     #[arg(long, value_name = "INDEX")]
     at: Option<u64>,
     /// Print JSON.

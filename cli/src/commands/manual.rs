@@ -51,13 +51,12 @@ fn closing_sections(program: &Command) -> String {
     let mut roff = Roff::new();
     roff.control("SH", ["ENVIRONMENT"]);
     for (name, effect) in [
-        ("SHARDLAB_KIT", "A checkout that course and grade use instead of the carried sources."),
-        ("XDG_CACHE_HOME", "The carried sources are built in its subdirectory shardlab."),
+        ("SHARDLAB_KIT", "A checkout for course and grade to use instead of the bundled sources."),
+        ("XDG_CACHE_HOME", "The bundled sources are built in its shardlab subdirectory."),
     ] {
         roff.control("TP", []).text([bold(name)]).text([roman(effect)]);
     }
-    let manual = "The manual is the directory docs of the sources. An archive has it in \
-                  share/doc/shardlab.";
+    let manual = "The manual is in docs in the source tree, or share/doc/shardlab in an archive.";
     roff.control("SH", ["SEE ALSO"]).text([roman(manual)]);
     text + &roff.to_roff()
 }

@@ -41,20 +41,20 @@ enum Command {
     Node(Box<node::NodeCommandArgs>),
     /// Start and manage a cluster: nodes, groups, shards and members.
     Cluster(cluster::ClusterCommandArgs),
-    /// Read and write keys of a cluster.
+    /// Read and write keys in a cluster.
     Kv(kv::KvArgs),
     Ring(Box<ring::RingArgs>),
     /// Run a load test and report throughput and latency.
     Bench(Box<bench::BenchArgs>),
     Inspect(inspect::InspectArgs),
-    /// Print a script that completes the commands and options of this program in a shell.
+    /// Print a shell completion script.
     ///
     /// For bash, add this line to ~/.bashrc: source <(shardlab completions bash)
     Completions {
         /// Shell to print the script for.
         shell: Shell,
     },
-    /// Print the man page of all commands.
+    /// Print the man page for all commands.
     ///
     /// To read it: shardlab man | man -l -
     Man,

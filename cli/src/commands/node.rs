@@ -24,14 +24,16 @@ pub struct NodeCommandArgs {
 
 #[derive(Subcommand)]
 enum NodeCommand {
-    /// Start a node and run it until SIGTERM, SIGINT or SIGHUP.
+    /// Start a node and run it until it receives SIGTERM, SIGINT or SIGHUP.
     ///
-    /// Pass either --config, or --cluster, --dir and one --node for each node of the cluster.
+    /// You can describe the cluster in a file with --config, or on the command line with --cluster,
+    /// --dir and one --node option per node.
     Start(Box<Start>),
-    /// Let a running node read all its files and verify their checksums.
+    /// Ask a running node to verify the checksums of all its files.
     ///
-    /// The node continues to serve. If its state or its log is damaged, restart it: it then gets a
-    /// new copy from its group. If the group has no majority without the node, first take a backup.
+    /// The node keeps serving requests during the scrub. If its state or log turns out to be
+    /// corrupt, restart the node so that it fetches a fresh copy from its group. Take a backup
+    /// first if the group would lose its majority without this node.
     Scrub(Box<ScrubArgs>),
 }
 
@@ -43,21 +45,21 @@ struct Start {
     /// Start the node with this name or address [default: `this_node` in the file]
     #[arg(long)]
     name: Option<String>,
-    /// Set the cluster id, a positive number. It must be the same on all nodes.
+    /// Cluster id, a positive number that must be the same on all nodes.
     #[arg(long, conflicts_with = "config", value_name = "ID")]
     cluster: Option<u64>,
-    /// Set the number of shards. It must be the same on all nodes and cannot change later.
+    /// Number of shards. This must be the same on all nodes and cannot be changed later.
     #[arg(long, conflicts_with = "config", default_value_t = 16)]
     shards: u32,
     /// Store the node's data in this directory.
     #[arg(long, conflicts_with = "config", value_name = "DIR")]
     dir: Option<PathBuf>,
-    /// Add a node of the cluster, for example g1-2=10.0.0.1:7102. Names are m1, m2, ... for the
+    /// Declare a node in the cluster, for example g1-2=10.0.0.1:7102. Names are m1, m2, ... for the
     /// controller and g1-1, g1-2, ... for group 1. Repeat the option for each node, including this
     /// one.
     #[arg(long = "node", conflicts_with = "config", value_name = "NAME=HOST:PORT")]
     nodes: Vec<String>,
-    /// Add a node that joins an existing group. Make it a member with `cluster members`.
+    /// Declare a node that will join an existing group. Use `cluster members` to make it a member.
     #[arg(long = "joins", conflicts_with = "config", value_name = "NAME=HOST:PORT")]
     joining: Vec<String>,
     /// Read the cluster's shared secret from this file.
@@ -68,10 +70,10 @@ struct Start {
     tls: TlsArgs,
     #[command(flatten)]
     storage: StorageArgs,
-    /// Set the format of the log on standard error.
+    /// Format of the log written to standard error.
     #[arg(long, value_enum, default_value = "text")]
     log_format: LogFormat,
-    /// Set the log level, for all modules or for some: for example `info,shardlab::net=debug`.
+    /// Log level, either global or per module, for example `info,shardlab::net=debug`.
     #[arg(long, value_name = "FILTER", default_value = "info")]
     log: Targets,
     /// Append the node's events and messages to this file, for `shardlab view`. The file grows by
@@ -86,14 +88,14 @@ struct Start {
 
 #[derive(Parser)]
 pub(super) struct ScrubPace {
-    /// Read at most this much per second.
+    /// Limit how much data the scrub reads per second.
     #[arg(long, value_name = "SIZE", default_value = "50MB", value_parser = parse_rate)]
     pub rate: u64,
 }
 
 #[derive(Parser)]
 struct ScrubArgs {
-    /// Name or address of the node. `g1-leader` is the leader of group 1.
+    /// Name or address of the node, or an alias such as `g1-leader` for the leader of group 1.
     node: String,
     #[command(flatten)]
     pace: ScrubPace,

@@ -6,12 +6,12 @@ use server::{Engine, StorageConfig};
 
 #[derive(Parser)]
 pub struct StorageArgs {
-    /// Keep the keys in `memory`, or on `disk` with a cache. A node converts its files when it
-    /// starts with the other engine [default: memory, or disk with --memory]
+    /// Keep the keys in `memory`, or on `disk` with a cache. If you switch engines, each node
+    /// converts its files the next time it starts [default: memory, or disk with --memory]
     #[arg(long)]
     engine: Option<Engine>,
-    /// Limit the memory of each node with keys, for example to 512MiB or 2GB. Implies --engine
-    /// disk [default: 512MiB with that engine]
+    /// Memory limit for each node that stores keys, such as 512MiB or 2GB. Implies --engine disk
+    /// [default: 512MiB with the disk engine]
     #[arg(long, value_name = "SIZE")]
     memory: Option<ByteSize>,
 }

@@ -21,11 +21,11 @@ const SECRET: &str = "SHARDLAB_SECRET";
 
 #[derive(Args)]
 pub struct ClusterArgs {
-    /// Use the cluster in this directory on this machine [env: SHARDLAB_DIR]
+    /// Use the local cluster stored in this directory [env: SHARDLAB_DIR]
     #[arg(long, conflicts_with = "endpoint", value_name = "DIR")]
     pub dir: Option<PathBuf>,
-    /// Connect to this node of the cluster. Repeat the option for alternatives [env:
-    /// SHARDLAB_ENDPOINT]
+    /// Connect to the cluster through this node. Repeat the option to list fallback nodes
+    /// [env: SHARDLAB_ENDPOINT]
     #[arg(long, alias = "entry", value_name = "HOST:PORT")]
     pub endpoint: Vec<String>,
     /// Read the cluster's shared secret from this file. Not needed with --dir [env:
@@ -34,7 +34,7 @@ pub struct ClusterArgs {
     pub secret_file: Option<PathBuf>,
     #[command(flatten)]
     pub tls: TlsArgs,
-    /// Limit the time of each step of the command.
+    /// Timeout for each step of the command.
     #[arg(long, value_name = "DURATION", value_parser = positive_duration, default_value = "30s")]
     pub timeout: Duration,
 }

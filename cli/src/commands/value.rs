@@ -10,9 +10,9 @@ const MAX_BYTES: u64 = 64 << 20;
 
 #[derive(clap::Args)]
 pub struct ValueArgs {
-    /// Value: text, `@FILE` for the content of a file, or `-` for standard input.
+    /// Value to write. Use `@FILE` to read it from a file, or `-` to read standard input.
     value: String,
-    /// Use VALUE as it is, even if it is `-` or starts with `@`.
+    /// Take VALUE literally, even if it is `-` or starts with `@`.
     #[arg(long = "raw")]
     is_raw: bool,
 }

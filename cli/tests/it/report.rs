@@ -86,7 +86,7 @@ fn merged_partitions_equal_the_whole_campaign() {
         0,
         &[
             "no runs are missing\n",
-            "0 of 14 runs failed: the failure rate is below 1.9e-1 (95 % confidence)\n",
+            "0 of 14 runs failed: the failure rate is below 19 % (95 % confidence)\n",
             "never reached, so not tested:",
         ],
     );
@@ -272,7 +272,7 @@ fn a_fix_is_judged_by_the_failures_before_it() {
     assert_prints(
         &report(&[after], &["--rate-before-fix", "0.5"]),
         0,
-        &["a run failed with p = 5.0e-1", "FIXED at 95 %"],
+        &["the failure rate was 50 %", "FIXED at 95 %"],
     );
 }
 

@@ -38,7 +38,7 @@ fn saved(name: &str, plan: &str) -> String {
 fn replay_names_only_the_writes_that_a_waiver_covers() {
     let ended =
         shardlab_in(Path::new("."), &["replay", &saved("waived", &plan(4, json!({"backup": {}})))]);
-    let waivers = Vec::from_iter(ended.out.lines().filter(|line| line.contains("waived: ")));
+    let waivers = Vec::from_iter(ended.out.lines().filter(|line| line.contains("check skipped: ")));
     assert_eq!((ended.code, waivers.len()), (0, 2), "{}{}", ended.out, ended.err);
     assert!(waivers.iter().all(|it| it.contains("(the write of `early` at 1.")), "{waivers:?}");
 }

@@ -97,7 +97,7 @@ fn a_backup_restores_to_a_new_cluster_and_a_damaged_one_to_nothing() {
     for damaged in [&flipped, &backup[..backup.len() - 1], &[&backup[..], b"x"].concat(), b""] {
         fs::write(sandbox.root.join("damaged"), damaged).unwrap();
         let (code, error) = sandbox.run_err(&args("cluster restore damaged --dir new"));
-        assert!(code == 1 && error.contains("is damaged or is not a backup"), "{error}");
+        assert!(code == 1 && error.contains("is corrupt or is not a backup"), "{error}");
         assert!(!sandbox.root.join("new").exists());
     }
     let (code, error) = sandbox.run_err(&args("cluster restore backup --dir data"));

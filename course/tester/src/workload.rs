@@ -33,9 +33,9 @@ pub const ERROR_JUSTIFIED: CheckInfo = CheckInfo::external(
     "A put ends with `NoKey` only if the key is missing, with `Version` only if the key has \
      another version, and with `Maybe` only if a retransmission was refused",
     "the course, lab 2: versioned puts",
-    "An error is a claim about the key. Find the attempts of this put in the trace, and the reply \
-     to each. A refusal of the first attempt is certain. A refusal of a later attempt is not, \
-     because an earlier attempt may have changed the version.",
+    "Find each attempt at this put in the trace, along with its reply. If the first attempt is \
+     refused, the put definitely failed. If a retry is refused, you cannot be sure, because an \
+     earlier attempt may have changed the version.",
 );
 
 /// The largest value of a plan, in bytes.

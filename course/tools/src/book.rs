@@ -19,7 +19,7 @@ const INCLUDE: &str = "{{#include ../generated/";
 /// The options of `course book`.
 #[derive(clap::Args)]
 pub struct BookArgs {
-    /// Write the sources into this new directory, and the website into its subdirectory `html`.
+    /// New directory for the book's sources. The website is built in its `html` subdirectory.
     directory: PathBuf,
 }
 

@@ -18,13 +18,13 @@ enum CourseCommand {
     Parts,
     /// Build the autograder that Gradescope expects, as a zip file.
     Gradescope(crate::grader::cli::GradescopeArgs),
-    /// Create the directory that students get: skeleton, tester and book.
+    /// Create the student handout, which contains the skeleton code, the tester and the book.
     New(crate::handout::NewCourseArgs),
-    /// Grade each planted bug, beside a model of the course's own tests.
+    /// Grade each planted bug, and compare the result with a model of the original course's tests.
     Bugs(crate::bug_costs::BugCostsArgs),
     /// Count the planted bugs that a student's plans expose.
     Kills(crate::kills::KillsArgs),
-    /// Create a quiz from shrunk traces: which rule was broken?
+    /// Create a quiz that asks students which rule was broken in a minimized trace.
     Quiz(crate::quiz::QuizArgs),
     /// Build the book as a website. Needs `mdbook`.
     Book(crate::book::BookArgs),

@@ -25,10 +25,10 @@ const LIMITS: TextLimits = TextLimits { line: 64 << 10, file: 64 << 10 };
 
 #[derive(clap::Args)]
 pub struct KillsArgs {
-    /// Run these plans: at most one file for each bug.
+    /// Plan files to run, at most one per bug.
     #[arg(required = true, value_name = "PLAN")]
     plans: Vec<PathBuf>,
-    /// Plant these bugs of lab 3.
+    /// Lab 3 bugs to plant.
     #[arg(long, value_delimiter = ',', value_name = "NAMES", default_value = DEFAULT_BUGS)]
     bugs: Vec<String>,
 }
@@ -80,7 +80,9 @@ pub fn score(args: &KillsArgs) -> Result<u8, String> {
 fn raft_bug(name: &str) -> Result<&'static PlantedBug, String> {
     let bug = bug_named(name)?;
     let is_raft = lab_of(bug.part) == "3";
-    is_raft.then_some(bug).ok_or_else(|| format!("`{name}` is no bug of Raft (name one of lab 3)"))
+    is_raft
+        .then_some(bug)
+        .ok_or_else(|| format!("`{name}` is not a Raft bug (name one from lab 3)"))
 }
 
 impl FairPlan {

@@ -328,7 +328,7 @@ pub(crate) fn require_checkout(dir: &Path) -> Result<PathBuf, String> {
     let found = dir.canonicalize().ok().filter(|dir| dir.join("course/tester").is_dir());
     found.ok_or_else(|| {
         format!(
-            "`{}` is no checkout of shardlab (without `--kit` and `{KIT_VARIABLE}`, the program \
+            "`{}` is not a checkout of shardlab (without `--kit` and `{KIT_VARIABLE}`, the program \
              uses its own sources)",
             dir.display()
         )

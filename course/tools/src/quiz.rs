@@ -35,13 +35,13 @@ pub struct QuizArgs {
     /// quiz.
     #[arg(long, value_name = "NAME")]
     term: String,
-    /// Ask this many questions, each about another bug.
+    /// Ask this many questions, each about a different bug.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..))]
     questions: u16,
     /// Ask about these labs or parts, such as 3 or 3A,3B [default: all].
     #[arg(long, value_delimiter = ',', value_name = "LABS")]
     labs: Vec<String>,
-    /// Write quiz.md, and the key in answers/, to this new or empty directory.
+    /// Write quiz.md and the answer key (in answers/) to this new or empty directory.
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
 }

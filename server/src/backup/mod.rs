@@ -27,7 +27,7 @@ use std::path::PathBuf;
 pub enum BackupError {
     #[error("cannot use `{}`: {error}", .path.display())]
     File { path: PathBuf, error: io::Error },
-    #[error("`{}` is damaged or is not a backup: {detail}", .path.display())]
+    #[error("`{}` is corrupt or is not a backup: {detail}", .path.display())]
     Damaged { path: PathBuf, detail: String },
     #[error(transparent)]
     Client(#[from] ClientError),

@@ -177,7 +177,7 @@ pub(super) const METRICS: &[Metric] = &[
     .like("etcd_server_is_leader"),
     gauge(
         "shardlab_server_is_learner",
-        "Whether the node receives the log of its group without a vote.",
+        "Whether the node is a learner (a non-voting member).",
         |from| one(from.status().members.learners.contains(&from.status().id)),
     )
     .like("etcd_server_is_learner"),
@@ -189,7 +189,7 @@ pub(super) const METRICS: &[Metric] = &[
     .like("etcd_server_leader_changes_seen_total"),
     counter(
         "shardlab_server_proposals_committed_total",
-        "Log entries that the node learned to be committed.",
+        "Log entries that the node knows to be committed.",
         |from| one(from.counters.raft.committed),
     )
     .like("etcd_server_proposals_committed_total"),
@@ -237,7 +237,7 @@ pub(super) const METRICS: &[Metric] = &[
         by([("voter", voters as u64), ("learner", learners as u64)])
     })
     .with_labels(&["type"]),
-    counter("shardlab_requests_total", "Requests of clients.", |from| {
+    counter("shardlab_requests_total", "Client requests.", |from| {
         each(from.requests.counts().map(|(names, count)| (names.map(String::from), count)))
     })
     .with_labels(&["interface", "command", "outcome"]),
@@ -246,7 +246,7 @@ pub(super) const METRICS: &[Metric] = &[
         each(durations.map(|(names, durations)| (names.map(String::from), durations)))
     })
     .with_labels(&["interface", "command"]),
-    histogram("shardlab_disk_wal_fsync_duration_seconds", "Time of an fsync of the log.", |from| {
+    histogram("shardlab_disk_wal_fsync_duration_seconds", "Latency of log fsyncs.", |from| {
         one(from.counters.disk_latencies.log_syncs)
     })
     .like("etcd_disk_wal_fsync_duration_seconds"),
@@ -256,7 +256,7 @@ pub(super) const METRICS: &[Metric] = &[
         |from| one(from.counters.disk_latencies.log_writes),
     )
     .like("etcd_disk_wal_write_duration_seconds"),
-    histogram("shardlab_snap_fsync_duration_seconds", "Time of an fsync of a snapshot.", |from| {
+    histogram("shardlab_snap_fsync_duration_seconds", "Latency of snapshot fsyncs.", |from| {
         one(from.counters.disk_latencies.snapshot_syncs)
     })
     .like("etcd_snap_fsync_duration_seconds"),
@@ -269,15 +269,15 @@ pub(super) const METRICS: &[Metric] = &[
     gauge("shardlab_disk_snapshot_bytes", "Size of the snapshot on the disk.", |from| {
         optional(from.system.snapshot_bytes)
     }),
-    gauge("shardlab_engine_file_bytes", "Size of the files of the disk engine.", |from| {
+    gauge("shardlab_engine_file_bytes", "Size of the disk engine's files.", |from| {
         optional(from.system.engine_bytes)
     })
     .like("etcd_mvcc_db_total_size_in_bytes"),
-    gauge("shardlab_engine_live_bytes", "The part of these files that is in use.", |from| {
+    gauge("shardlab_engine_live_bytes", "Bytes in use in the disk engine's files.", |from| {
         one(from.engine_live_bytes)
     })
     .like("etcd_mvcc_db_total_size_in_use_in_bytes"),
-    gauge("shardlab_engine_cache_bytes", "Size of the cache of the disk engine.", |from| {
+    gauge("shardlab_engine_cache_bytes", "Size of the disk engine's cache.", |from| {
         one(from.counters.cache.bytes)
     }),
     counter("shardlab_engine_cache_hits_total", "Index nodes that were in the cache.", |from| {
@@ -291,7 +291,7 @@ pub(super) const METRICS: &[Metric] = &[
     }),
     gauge(
         "shardlab_disk_room_bytes",
-        "Keys and values that fit before writes are refused.",
+        "Space left for keys and values before writes are refused.",
         |from| optional(from.room_for_data),
     ),
     gauge("shardlab_disk_size_bytes", "Size of the disk with the data directory.", |from| {
@@ -394,14 +394,14 @@ pub(super) const METRICS: &[Metric] = &[
     counter("process_cpu_seconds_total", "CPU time of the process.", |from| {
         optional(from.system.cpu_time)
     }),
-    gauge("process_resident_memory_bytes", "Memory of the process in RAM.", |from| {
+    gauge("process_resident_memory_bytes", "Resident memory of the process.", |from| {
         optional(from.system.resident_bytes)
     }),
     gauge("process_open_fds", "Open file descriptors.", |from| optional(from.system.open_files)),
     gauge("process_max_fds", "The limit on open file descriptors.", |from| {
         optional(from.system.max_files)
     }),
-    gauge("process_start_time_seconds", "Start of the process, as a Unix time.", |from| {
+    gauge("process_start_time_seconds", "Process start time, as a Unix timestamp.", |from| {
         optional(from.start.duration_since(UNIX_EPOCH).ok())
     }),
 ];

@@ -191,8 +191,8 @@ impl NodeService for ClusterService<'_> {
         if server.storage().has_earlier_format() {
             tracing::warn!(
                 target: "shardlab::node", node = %node.id,
-                "the disk has no room to convert the state, so it keeps its slower format and does \
-                 not shrink: make room for a second copy, and restart the node"
+                "not enough disk space to convert the state, so it keeps its slower format and \
+                 does not shrink: free up space for a second copy, and restart the node"
             );
         }
         let booted = (server.node().clone(), recorder.clone());

@@ -10,8 +10,8 @@ use sim_wasm::GuestModule;
 use std::path::Path;
 use std::process::ExitCode;
 
-const PROBES: &str = "Find data races in a checkout or Debian's source of the library, and delay \
-                      its goroutines at locks";
+const PROBES: &str = "Detect data races and delay goroutines at locks. Requires a checkout of the \
+                      library or its Debian source";
 
 impl GoLibrary {
     /// The `main` function of an adapter.

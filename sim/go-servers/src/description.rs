@@ -168,7 +168,7 @@ impl SystemFile {
         } else if let Some(path) = self.server.files.keys().find(|it| !is_path(it)) {
             format!("`{path}` in `server.files` must be the path of a file, without `..`")
         } else if let Some(word) = self.build.flags.iter().find(|it| !it.starts_with('-')) {
-            format!("`{word}` in `build.flags` is no flag; write a value as in `-tags=purego`")
+            format!("`{word}` in `build.flags` is not a flag; write a value as in `-tags=purego`")
         } else if has([DELETE, SWAP]) && !has([PUT, APPEND]) {
             "no operation creates a key; add `Put` or `Append` to `client.operations`".into()
         } else if operations.keys().all(|it| it == GET) {

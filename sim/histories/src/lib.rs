@@ -38,45 +38,45 @@ const PAGE_COPIES: usize = 16;
 
 #[derive(clap::Args)]
 pub struct CheckHistoryArgs {
-    /// Check the histories in these files: JSON or EDN, including those of Jepsen (see
+    /// History files to check, in JSON or EDN. Jepsen histories are accepted too (see
     /// docs/reference/history-format.md).
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
-    /// Choose the kind of object that each key holds. The transactions of Elle need no choice.
+    /// Kind of object that each key holds. You can omit this for Elle transactions.
     #[arg(long, value_enum, default_value_t = ModelKind::Kv)]
     model: ModelKind,
-    /// Treat this value and an absent key as the same state. Use `--absent ""` if a read of an
-    /// absent key returns an empty value. Versions are then not checked.
+    /// Treat this value as equivalent to a missing key. For example, use `--absent ""` if your
+    /// system returns an empty value for missing keys. This turns off version checking.
     #[arg(long, value_name = "VALUE", allow_negative_numbers = true)]
     absent: Option<String>,
-    /// Give each key this value before the history. `null` states that the keys begin absent.
+    /// Initial value of every key. Use `null` if the keys do not exist when the history starts.
     #[arg(long, value_name = "VALUE", allow_negative_numbers = true)]
     initial: Option<String>,
-    /// Give one key a value before the history. Repeat the option for more keys.
+    /// Initial value of a single key. Repeat the option to set several keys.
     #[arg(long, value_name = "KEY=VALUE", value_parser = key_and_value)]
     initial_of: Vec<(Key, Value)>,
-    /// Order the events by their lines, or by their `time` if logs were joined. By default, both
-    /// orders must give the same verdict.
+    /// Order events by their position in the file or by their `time` field, which is useful if you
+    /// concatenated several logs. By default, both orders must give the same verdict.
     #[arg(long, value_parser = ["lines", "time"])]
     order: Option<String>,
-    /// State whether all values are tuples `[key value]`. By default, the file decides.
+    /// Whether every value is a `[key value]` tuple. By default, this is detected from the file.
     #[arg(long, value_parser = ["yes", "no"])]
     tuples: Option<String>,
     /// Take the key of each operation from this field. The default is `key`.
     #[arg(long, value_name = "FIELD")]
     key_field: Option<String>,
-    /// Check that `version` counts the writes of each key from 1, or ignore that field. By default,
-    /// the file decides.
+    /// Whether to check that `version` counts each key's writes starting from 1, or to ignore the
+    /// field. By default, this is detected from the file.
     #[arg(long, value_parser = ["check", "ignore"])]
     versions: Option<String>,
-    /// Choose what the transactions of Elle must be. The default is strict-serializable.
+    /// Consistency model to check Elle transactions against. The default is strict-serializable.
     #[arg(long, value_enum, value_name = "LEVEL")]
     consistency: Option<ConsistencyModel>,
     /// Write an HTML page of the first history that does not pass, or of the last one if all pass.
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
-    /// Limit the memory of the process, in MiB. The default is 4096, of which a search gets at most
-    /// 1024.
+    /// Memory limit for the process, in MiB. The default is 4096, of which a single search may use
+    /// at most 1024.
     #[arg(long, value_name = "MIB")]
     memory: Option<usize>,
     /// Give up on a file after this time, such as `30s` or `5m`. By default, there is no limit.
@@ -98,9 +98,9 @@ enum ModelKind {
     Register,
     /// Key/value store: get, put, append, delete, compare-and-set, scan, transactions.
     Kv,
-    /// Transactions of Elle that read and append to lists.
+    /// Elle transactions that read and append to lists.
     ListAppend,
-    /// Transactions of Elle that read and write registers.
+    /// Elle transactions that read and write registers.
     RwRegister,
 }
 

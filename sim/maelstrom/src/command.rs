@@ -28,17 +28,17 @@ const MISPRINT: [&str; 2] = ["\u{2013}-nemesis", "partition"];
 #[derive(Args)]
 #[group(skip)]
 pub struct ProgramArgs {
-    /// Test this program, which speaks the protocol of Maelstrom: a `.wasm` file, a directory or a
-    /// file with Go code, or an executable file. See `run --help` for further options.
+    /// Test a program that speaks the Maelstrom protocol. This can be a `.wasm` file, a Go source
+    /// file or directory, or a native executable. See `run --help` for more options.
     #[arg(long, value_name = "FILE")]
     bin: Option<PathBuf>,
-    /// Send the requests of this workload.
+    /// Workload to run against the program.
     #[arg(long, short, value_name = "NAME", hide_possible_values = true)]
     pub workload: Option<Workload>,
     /// Pass this argument to the program.
     #[arg(long, value_name = "WORD", allow_hyphen_values = true)]
     pub arg: Vec<OsString>,
-    /// Find data races in a directory with Go code, and delay its goroutines at locks.
+    /// When testing a Go source directory, detect data races and delay goroutines at locks.
     #[arg(long)]
     pub probes: bool,
     #[command(flatten)]
@@ -53,8 +53,8 @@ struct ProgramRunArgs {
     /// Run these scenarios [default: no-faults,partitions,lossy,pauses; with -w: no-faults].
     #[arg(long, value_delimiter = ',')]
     scenario: Vec<NodeScenario>,
-    /// Write the files of each run of processes to a new directory in this one [default:
-    /// maelstrom-runs].
+    /// When testing real processes, save each run's files in a new subdirectory of this directory
+    /// [default: maelstrom-runs].
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
     #[command(flatten)]

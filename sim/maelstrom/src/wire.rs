@@ -102,9 +102,9 @@ pub fn excerpt(output: &[u8]) -> String {
 #[derive(Clone, Copy, PartialEq, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub enum FirstNode {
-    /// As Maelstrom does with --node-count
+    /// Count from n0, as Maelstrom does with --node-count
     N0 = 0,
-    /// As Maelstrom does without it, and as traces count
+    /// Count from n1, as traces do, and as Maelstrom does without --node-count
     N1 = 1,
 }
 

@@ -41,7 +41,7 @@ impl ReportStyle {
         match found {
             Finding::Violation(violation) if !self.last_events && !found.is_not_written() => {
                 let more =
-                    "add --last-events or --trace, or write `view` or `explain` for `replay`";
+                    "add --last-events or --trace, or replace `replay` with `view` or `explain`";
                 let end = [command("Replay", &commands.of("replay")), command("More", more)];
                 brief_text((job, violation), run, end.into())
             }

@@ -89,8 +89,8 @@ impl Diagnosis {
             LikelySource::EarlierRuns => (
                 "fresh processes agree, but the run differs after other runs in one process",
                 &[
-                    "state of the process that outlives a run: a static, a counter, or",
-                    "tokio's unbiased `select!`, which a counter of the process seeds",
+                    "process state that outlives a run: a static, a counter, or",
+                    "tokio's unbiased `select!`, which is seeded by a per-process counter",
                 ],
                 "for `select!`, use `sim_library::seeded_select`",
             ),
@@ -106,12 +106,12 @@ impl Diagnosis {
                 "fresh processes disagree, and so do repetitions in one process",
                 &[
                     "entropy that bypasses libc (`rand::thread_rng` with getrandom 0.2),",
-                    "an address, a real thread, or the cycle counter of the CPU",
+                    "an address, a real thread, or the CPU's cycle counter",
                 ],
                 "for `thread_rng`, use the patch `sim/getrandom`",
             ),
             LikelySource::Unknown => (
-                "no further repetition ended with another trace",
+                "no further replay produced a different trace",
                 &["unknown: a rare race with a real thread, or state that few runs leave behind"],
                 "check more seeds, to find one that diverges more often",
             ),

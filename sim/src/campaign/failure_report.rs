@@ -80,7 +80,7 @@ pub fn finding_text(
             text.push_str(&stderr_text(stderr));
         }
         Finding::Died { status, stderr } => {
-            let _ = writeln!(text, "  the process of the run died: {status}");
+            let _ = writeln!(text, "  the run's process died: {status}");
             text.push_str(&stderr_text(stderr));
         }
         Finding::Diverged(divergence) => text.push_str(&divergence_text(divergence)),
@@ -182,8 +182,8 @@ fn violation_text(violation: &Violation) -> String {
 
 fn hung_text(timeout: Duration) -> String {
     format!(
-        "the run did not end within {timeout:?} of real time: probably some code loops without \
-         yielding"
+        "the run did not end within {timeout:?} of real time: some code is probably looping \
+         without yielding"
     )
 }
 

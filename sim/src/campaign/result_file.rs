@@ -67,11 +67,11 @@ impl ResultFile {
     fn read_earlier(&mut self) -> io::Result<()> {
         let file = self.file.get_ref().try_clone()?;
         if !file.metadata()?.is_file() {
-            return Err(io::Error::other("it is no regular file"));
+            return Err(io::Error::other("it is not a regular file"));
         }
         // Some shared file systems have no locks.
         if let Err(TryLockError::WouldBlock) = file.try_lock() {
-            return Err(io::Error::other("another campaign still writes to it"));
+            return Err(io::Error::other("another campaign is still writing to it"));
         }
         let (mut lines, mut offset) = (BufReader::new(&file), 0);
         for number in 1.. {

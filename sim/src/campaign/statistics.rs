@@ -43,9 +43,17 @@ pub fn format_count<N: Display + PartialEq + From<u8>>(count: N, thing: &str) ->
     format!("{count} {thing}{ending}")
 }
 
-/// A probability as text, with two digits.
+/// Formats a probability as a percentage with two significant digits, or with more if that is
+/// needed to tell it from 100 %.
 pub fn format_probability(p: f64) -> String {
-    format!("{p:.1e}").trim_end_matches("e0").into()
+    let percent = 100.0 * p;
+    let distance = percent.min(100.0 - percent);
+    if distance <= 0.0 || distance >= 10.0 {
+        return format!("{percent:.0} %");
+    }
+    let decimals = (1.0 - distance.log10().floor()).max(1.0) as usize;
+    let digits = format!("{percent:.decimals$}");
+    format!("{} %", digits.trim_end_matches('0').trim_end_matches('.'))
 }
 
 /// The conclusion from a campaign of `runs` runs, of which `failed` failed and `undecided` were
@@ -59,6 +67,8 @@ pub fn conclusion(failed: u64, undecided: u64, runs: u64) -> String {
     let counts = format!("{failed} of {} failed{open}", format_count(runs, "run"));
     match failed {
         0 if runs == 0 => "nothing was tested, because no run ended".into(),
+        // A single run says next to nothing about the failure rate.
+        _ if runs == 1 => counts,
         0 if undecided == 0 => {
             let bound = format_probability(failure_bound(runs));
             format!("{counts}: the failure rate is below {bound} (95 % confidence)")
@@ -153,21 +163,25 @@ mod tests {
     }
 
     #[test]
+    fn a_percentage_is_never_rounded_to_0_or_100() {
+        let texts = [0.0, 3e-7, 0.025, 0.0999, 0.5, 0.9997, 1.0].map(format_probability);
+        assert_eq!(texts, ["0 %", "0.00003 %", "2.5 %", "10 %", "50 %", "99.97 %", "100 %"]);
+    }
+
+    #[test]
     fn a_statement_gives_the_rate_and_its_interval() {
         assert_eq!(
             conclusion(0, 0, 10_000),
-            "0 of 10000 runs failed: the failure rate is below 3.0e-4 (95 % confidence)"
+            "0 of 10000 runs failed: the failure rate is below 0.03 % (95 % confidence)"
         );
         assert_eq!(conclusion(0, 2, 10), "0 of 10 runs failed, and 2 were inconclusive");
         assert_eq!(
             conclusion(3, 1, 1_000),
-            "3 of 1000 runs failed, and 1 was inconclusive: a failure rate of 3.0e-3 (95 % \
-             confidence interval: 6.2e-4 to 8.7e-3)"
+            "3 of 1000 runs failed, and 1 was inconclusive: a failure rate of 0.3 % (95 % \
+             confidence interval: 0.062 % to 0.87 %)"
         );
-        assert_eq!(
-            conclusion(1, 0, 1),
-            "1 of 1 run failed: a failure rate of 1.0 (95 % confidence interval: 2.5e-2 to 1.0)"
-        );
+        assert_eq!(conclusion(1, 0, 1), "1 of 1 run failed");
+        assert_eq!(conclusion(0, 0, 1), "0 of 1 run failed");
         assert_eq!(conclusion(0, 0, 0), "nothing was tested, because no run ended");
     }
 }

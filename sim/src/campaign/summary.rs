@@ -202,13 +202,16 @@ impl CampaignSummary {
     pub fn text(&self) -> String {
         let mut text = String::new();
         let seconds = self.took.as_secs_f64().max(0.001);
+        let speed = match self.runs - self.resumed {
+            0 | 1 => String::new(),
+            runs => format!(" ({:.0} per second)", runs as f64 / seconds),
+        };
         let _ = writeln!(
             text,
-            "{} in {seconds:.1} s ({:.0} a second): {:.0} simulated seconds, {} messages delivered",
+            "{} in {seconds:.1} s{speed}: {}, {} delivered",
             format_count(self.runs, "run"),
-            (self.runs - self.resumed) as f64 / seconds,
-            self.virtual_seconds,
-            self.messages
+            format_count(self.virtual_seconds.round() as u64, "simulated second"),
+            format_count(self.messages, "message")
         );
         if self.resumed > 0 {
             let _ = writeln!(text, "resumed: the file already had {} of them", self.resumed);
@@ -296,13 +299,14 @@ pub fn coverage_notes(
         let each = demands
             .iter()
             .map(|(demand, times)| format!("{demand} ({})", format_count(*times, "time")));
-        let line = format!("waived: {}; --marks says why", Vec::from_iter(each).join(", "));
+        let line = format!("checks skipped: {}; --marks says why", Vec::from_iter(each).join(", "));
         text += &joined(wrapped("", 4, &line));
     }
     let mut by_runs = BTreeMap::<u64, Vec<&str>>::new();
     not_checked.iter().for_each(|(check, runs)| by_runs.entry(*runs).or_default().push(check));
     for (runs, checks) in by_runs {
-        let (runs, checks) = (format_count(runs, "run"), checks.join(", "));
+        let runs = format_count(runs, "run");
+        let checks = checks.join(", ");
         let line = format!("NOT CHECKED in {runs}, since the system reports too little: {checks}");
         text += &joined(wrapped("", 4, &line));
     }
@@ -311,8 +315,9 @@ pub fn coverage_notes(
 
 /// A line for each waiver, with its reason.
 pub(crate) fn waivers_text(waived: &BTreeMap<String, u64>) -> String {
-    let line =
-        |(why, runs): (&String, &u64)| format!("waived in {}: {why}", format_count(*runs, "run"));
+    let line = |(why, runs): (&String, &u64)| {
+        format!("check skipped in {}: {why}", format_count(*runs, "run"))
+    };
     joined(waived.iter().map(line))
 }
 
@@ -345,7 +350,11 @@ fn pairs_text(marks: &[(u64, u64)]) -> String {
 /// The share of the runs that did no real work, as a line. Empty if there are none.
 pub(crate) fn idle_note(marks: &[(u64, u64)], runs: u64) -> String {
     let Some(&(idle @ 1.., _)) = marks.get(IDLE_RUN) else { return String::new() };
-    let (share, runs) = (100.0 * idle as f64 / runs as f64, format_count(runs, "run"));
+    if runs == 1 {
+        return "warning: almost no operation succeeded, so this run proves little\n".into();
+    }
+    let share = 100.0 * idle as f64 / runs as f64;
+    let runs = format_count(runs, "run");
     let line =
         format!("no real work in {idle} of {runs} ({share:.1} %): almost no operation succeeded");
     if share < 50.0 { line + "\n" } else { format!("warning: {line}, so they prove little\n") }
@@ -374,7 +383,7 @@ mod tests {
         let waived = [("reads: a", 2), ("reads: b", 1), ("silence: c", 7)];
         let waived = BTreeMap::from(waived.map(|(why, runs)| (why.to_owned(), runs)));
         let line = coverage_notes(0, &waived, &BTreeMap::new());
-        assert_eq!(line, "waived: reads (3 times), silence (7 times); --marks says why\n");
-        assert!(waivers_text(&waived).ends_with("waived in 7 runs: silence: c\n"));
+        assert_eq!(line, "checks skipped: reads (3 times), silence (7 times); --marks says why\n");
+        assert!(waivers_text(&waived).ends_with("check skipped in 7 runs: silence: c\n"));
     }
 }

@@ -14,17 +14,17 @@ pub struct ExplainArgs {
     what: String,
     #[command(flatten)]
     source: SourceArgs,
-    /// Fork the run at most this many times. More forks find smaller jumps.
+    /// Fork the run at most this many times. More forks can detect smaller changes in the
+    /// probability of failure.
     #[arg(long, default_value_t = 1_500, value_name = "N")]
     forks: usize,
-    /// Use this many threads [default: the number of cores]. The result does not depend on the
-    /// number.
+    /// Number of threads to use. This does not affect the result [default: the number of cores].
     #[arg(long)]
     jobs: Option<usize>,
     /// Print the result as JSON.
     #[arg(long)]
     json: bool,
-    /// Also write the page of the run, with the curves, to this file.
+    /// Also write the run's HTML page, including the failure probability curves, to this file.
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
 }

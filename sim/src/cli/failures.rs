@@ -35,8 +35,8 @@ const SHRINK_TIME: Duration = Duration::from_secs(5);
 /// The option that selects the long report.
 #[derive(clap::Args)]
 pub(super) struct StyleArgs {
-    /// Add the last events before a failure to its report, with a column for each server, and all
-    /// that the seed has drawn.
+    /// Extend each failure report with the last events before the failure, in one column per
+    /// server, and with all the parameters chosen by the seed.
     #[arg(long)]
     last_events: bool,
 }

@@ -11,12 +11,13 @@ const MAX_SIGNATURES: usize = 1_000;
 
 #[derive(clap::Args)]
 pub(super) struct KnownArgs {
-    /// Count failures with this signature separately, and continue: `CHECK`, or `CHECK: TEXT` for
-    /// those whose message contains the text. The check `*` matches all checks. A final
-    /// `(with setting NAME)` matches only plans that change this setting of the system.
+    /// Treat failures that match this signature as known, so that they are counted separately and
+    /// do not stop the campaign. Write `CHECK` to match any failure of a check, or `CHECK: TEXT` to
+    /// match only messages that contain TEXT. Use `*` to match any check. Append
+    /// `(with setting NAME)` to match only plans that change that setting.
     #[arg(long, value_name = "SIGNATURE")]
     known: Vec<String>,
-    /// Read signatures for --known from this file: one per line, with comments after `#`.
+    /// Read --known signatures from this file, one per line. A `#` starts a comment.
     #[arg(long, value_name = "FILE")]
     known_from: Vec<PathBuf>,
 }

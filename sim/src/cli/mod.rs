@@ -58,9 +58,10 @@ Exit codes:
   3  inconclusive, for example because a run hung or died, or because results are missing
   130  interrupted; after the first Ctrl-C, `run` and `hunt` still print their results
 `shrink` returns 0 if it wrote a plan that fails, and `zoo` if it detected every bug.
-`view` and `explain` return 0 if they wrote their result, also for a run that fails.";
+`view` and `explain` return 0 if they wrote their result, even if the run itself fails.";
 
-/// Test distributed systems in a deterministic simulator, under faults, for thousands of seeds.
+/// Test distributed systems by injecting faults in a deterministic simulator, across thousands of
+/// seeds.
 #[derive(Parser)]
 #[command(name = "shardlab", version, after_help = EXIT_CODES)]
 struct Cli {
@@ -76,17 +77,17 @@ enum LabCommand {
     Run(run::RunArgs),
     /// Run randomly composed scenarios until a run fails, or until the seeds or the time run out.
     Hunt(hunt::HuntArgs),
-    /// Repeat one run and report what happened.
+    /// Replay one run and report what happened.
     Replay(replay::ReplayArgs),
-    /// Write a run as one HTML page, with its messages, states, faults and causes.
+    /// Save a run as an HTML page that shows its messages, state changes, faults and their causes.
     View(view::ViewArgs),
-    /// Find the event after which a failure is inevitable, and the messages and faults it needs.
+    /// Find the point at which a failure became inevitable, and the messages and faults behind it.
     Explain(explain::ExplainArgs),
     /// Reduce a failing plan to a minimal counterexample.
     Shrink(shrink::ShrinkArgs),
     /// Print the plan for a scenario and a seed as JSON, or a saved plan in the current format.
     Plan(replay::PlanArgs),
-    /// Check whether recorded histories of any system are linearizable or serializable.
+    /// Check whether recorded histories from any system are linearizable or serializable.
     CheckHistory(sim_histories::CheckHistoryArgs),
     /// Compare the sharded store and the ring under the same faults.
     Compare(compare::CompareArgs),

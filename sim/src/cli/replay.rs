@@ -25,7 +25,7 @@ const PRINTED: usize = 40;
 
 #[derive(clap::Args)]
 pub struct ReplayArgs {
-    /// Repeat a run of this scenario, plan or failure directory.
+    /// Scenario, plan or failure directory to replay.
     what: String,
     #[command(flatten)]
     source: SourceArgs,
@@ -49,14 +49,13 @@ pub struct ReplayArgs {
     cause: Option<Option<u64>>,
     #[command(flatten)]
     style: StyleArgs,
-    /// Print a trace directly, even in a terminal.
+    /// Do not use a pager for the trace, even in a terminal.
     #[arg(long)]
     no_pager: bool,
-    /// Write the history of the clients to this file, as JSON lines (see
-    /// docs/reference/history-format.md).
+    /// Write the client history to this file, as JSON lines (see docs/reference/history-format.md).
     #[arg(long, value_name = "FILE")]
     history: Option<PathBuf>,
-    /// Write the page of the run to this file, as `view` does.
+    /// Write the run's HTML page to this file, as `view` does.
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
 }
@@ -65,7 +64,7 @@ pub struct ReplayArgs {
 pub struct PlanArgs {
     /// Print the plan of this scenario (see `list`), file or failure directory.
     scenario: String,
-    /// Set the seed from which the plan is drawn [default: 0].
+    /// Seed to generate the plan from [default: 0].
     #[arg(long)]
     seed: Option<u64>,
     /// Plant a bug (see `list bugs`).
@@ -233,21 +232,27 @@ fn escape_controls(json: &str) -> String {
 
 fn summary(suite: &Suite, report: &RunReport) -> String {
     let unit = commit_unit(&*suite.system);
-    let committed = unit.map_or(String::new(), |unit| format!("{} {unit}, ", report.commits));
+    let committed = match (report.commits, unit) {
+        (_, None) => String::new(),
+        (1, Some("entries committed")) => "1 entry committed, ".into(),
+        (1, Some("writes acknowledged")) => "1 write acknowledged, ".into(),
+        (count, Some(unit)) => format!("{count} {unit}, "),
+    };
     let bug = report.bug.as_ref().map_or(String::new(), |bug| format!(", bug {bug}"));
     let skipped = if report.skipped { "; did not reach the situation under test" } else { "" };
     let verdict = if report.violation().is_some() { "VIOLATED" } else { "ok" };
     let unreached = report.unreached.iter().map(|what| format!("  not reached: {what}\n"));
-    let waived = describe_waivers(report).into_iter().map(|what| format!("  waived: {what}\n"));
+    let waived =
+        describe_waivers(report).into_iter().map(|what| format!("  check skipped: {what}\n"));
     let unmet: String = unreached.chain(waived).collect();
     format!(
-        "{} {}, seed {}{bug}: {verdict}{skipped}\n  {} events, {} messages, {:.3} simulated s, \
+        "{} {}, seed {}{bug}: {verdict}{skipped}\n  {}, {}, {:.3} simulated s, \
          {committed}digest {:016x}\n{unmet}",
         report.suite,
         report.scenario,
         report.seed,
-        report.events,
-        report.messages,
+        format_count(report.events, "event"),
+        format_count(report.messages, "message"),
         report.virtual_nanos as f64 / 1e9,
         report.digest
     )

@@ -68,30 +68,31 @@ pub(super) struct CommonArgs {
     /// hung, died or diverged.
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
-    /// Keep the runs that the file of --json already has, and execute only the others.
+    /// Resume an interrupted campaign, skipping the runs that are already in the --json file.
     #[arg(long, requires = "json")]
     resume: bool,
-    /// Save up to 5 distinct failures in this directory, each with its plan, story and page.
+    /// Save up to 5 distinct failures in this directory, each with its plan, report and HTML page.
     #[arg(long, value_name = "DIR", default_value = "failures")]
     save_to: PathBuf,
-    /// Save no failures.
+    /// Do not save failures.
     #[arg(long, conflicts_with = "save_to")]
     no_save: bool,
-    /// Stop after N failures [default: 10; in `hunt`, with --bug and if a lab is stuck: 1].
+    /// Stop after N failures [default: 10, or 1 for `hunt`, with --bug, or if a lab is stuck].
     #[arg(long, value_name = "N")]
     max_failures: Option<usize>,
     #[command(flatten)]
     known: KnownArgs,
-    /// Count a run as hung when it has computed or been blocked for this many seconds. In the
-    /// course, one step of a task gets a twentieth of that, but at least 3 s.
+    /// Treat a run as hung once it has been computing or blocked for this many seconds. In the
+    /// course labs, a task must also yield within a twentieth of this time or 3 seconds, whichever
+    /// is longer.
     #[arg(long, default_value_t = 60, value_name = "SECONDS")]
     hang_after: u64,
     #[command(flatten)]
     style: StyleArgs,
-    /// Show how many times each coverage mark was reached, and the reason for each waiver.
+    /// Show how often each coverage mark was reached, and why any checks were skipped.
     #[arg(long)]
     marks: bool,
-    /// Show no progress.
+    /// Do not show progress.
     #[arg(long)]
     quiet: bool,
 }
@@ -177,7 +178,7 @@ pub(super) fn names_suite(target: &str, suite: &Suite) -> bool {
 /// Tells a new user what the command does.
 fn introduction(chosen: &[(&str, &Scenario)], seeds: &Range<u64>) -> String {
     format!(
-        "{} with {} each. Every run simulates a cluster, injects faults and checks it.",
+        "{} with {} each. Every run simulates a cluster, injects faults and checks the result.",
         format_count(chosen.len(), "scenario"),
         format_count(seeds.end.saturating_sub(seeds.start), "seed"),
     )

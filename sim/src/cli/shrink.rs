@@ -23,15 +23,13 @@ pub struct ShrinkArgs {
     what: String,
     #[command(flatten)]
     source: SourceArgs,
-    /// Set the seed for the order of tasks that are ready at the same time [default: the seed in
-    /// the plan].
+    /// Seed that decides the order in which ready tasks run [default: the seed in the plan].
     #[arg(long, value_name = "N")]
     schedule_seed: Option<u64>,
     /// Write the smaller plan to this file [default: PLAN.min.json or SCENARIO-SEED.min.json].
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
-    /// Use this many threads [default: the number of cores]. The result does not depend on the
-    /// number.
+    /// Number of threads to use. This does not affect the result [default: the number of cores].
     #[arg(long)]
     jobs: Option<usize>,
     /// Stop the search after this many runs.
@@ -41,7 +39,7 @@ pub struct ShrinkArgs {
     /// the machine.
     #[arg(long = "for", value_name = "TIME", value_parser = time)]
     duration: Option<Duration>,
-    /// Show no progress.
+    /// Do not show progress.
     #[arg(long)]
     quiet: bool,
 }

@@ -18,7 +18,7 @@ const MAX_PLAN_VALUES: usize = 2_000_000;
 /// The options that select a run, beside its name.
 #[derive(clap::Args)]
 pub struct SourceArgs {
-    /// Set the seed of the scenario [default: 0]. The plan in a file has its own seed.
+    /// Seed to run the scenario with. Plan files already contain their own seed [default: 0].
     #[arg(long)]
     pub seed: Option<u64>,
     /// Plant a bug (see `list bugs`).
@@ -27,8 +27,9 @@ pub struct SourceArgs {
     /// Disable a check (see `list checks`).
     #[arg(long = "disable", value_name = "CHECK")]
     pub disabled_checks: Vec<String>,
-    /// Count a run as hung when it has computed or been blocked for this many seconds. In the
-    /// course, one step of a task gets a twentieth of that, but at least 3 s.
+    /// Treat a run as hung once it has been computing or blocked for this many seconds. In the
+    /// course labs, a task must also yield within a twentieth of this time or 3 seconds, whichever
+    /// is longer.
     #[arg(long, default_value_t = 60, value_name = "SECONDS")]
     hang_after: u64,
 }

@@ -13,17 +13,17 @@ use timeline::{Timeline, export, lines};
 
 #[derive(clap::Args)]
 pub struct ViewArgs {
-    /// Show this scenario, plan or failure directory. Or merge these files of events, from `node
-    /// start --events`, `replay --trace=json` or another system.
+    /// Scenario, plan or failure directory to show. You can also pass event files to merge, written
+    /// by `node start --events`, `replay --trace=json` or another system.
     #[arg(required = true)]
     what: Vec<String>,
     #[command(flatten)]
     source: SourceArgs,
-    /// Show a second run below the first: a plan, a failure directory or a file of events. Without
-    /// a value: the same run without its planted bug.
+    /// Show a second run below the first, loaded from a plan, failure directory or event file. If
+    /// you omit the value, the same run is shown without its planted bug.
     #[arg(long, value_name = "RUN")]
     against: Option<Option<String>>,
-    /// Write a page, or a file for another tool.
+    /// Output format, either an HTML page or input for another tool.
     #[arg(long, value_enum, default_value = "html")]
     format: ViewFormat,
     /// Write to this file [default: run.html, run.jsonl, run.pftrace or run.log].
@@ -154,7 +154,7 @@ fn input<'a>(
     }
     if source.seed.is_some() || source.bug.is_some() || !source.disabled_checks.is_empty() {
         return Err(Usage(
-            "files of events are not executed; leave out --seed, --bug and --disable".into(),
+            "event files are not executed; leave out --seed, --bug and --disable".into(),
         ));
     }
     Ok(ViewInput::Events(Box::new(files.merge(what)?)))

@@ -13,9 +13,9 @@ use std::time::Duration;
 
 #[derive(clap::Args)]
 pub struct ZooArgs {
-    /// Measure these bugs [default: all]. The name of a suite selects all its bugs.
+    /// Bugs to measure. Name a suite to select all its bugs [default: all].
     bugs: Vec<String>,
-    /// Stop each measurement after 20 runs or one detection, and measure no distances.
+    /// Stop each measurement after 20 runs or the first detection, and skip measuring distances.
     #[arg(long)]
     quick: bool,
     /// Measure only the distance between each bug and the point of no return that `explain` finds.
@@ -33,8 +33,9 @@ pub struct ZooArgs {
     /// Write the results to this file, as Markdown.
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
-    /// Count a run as hung when it has computed or been blocked for this many seconds. In the
-    /// course, one step of a task gets a twentieth of that, but at least 3 s.
+    /// Treat a run as hung once it has been computing or blocked for this many seconds. In the
+    /// course labs, a task must also yield within a twentieth of this time or 3 seconds, whichever
+    /// is longer.
     #[arg(long, default_value_t = 60, value_name = "SECONDS")]
     hang_after: u64,
 }

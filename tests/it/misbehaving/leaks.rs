@@ -33,8 +33,8 @@ fn diverges(options: &str) -> String {
 
 pub fn a_divergence_names_its_likely_source() {
     for (bug, seeds, source) in [
-        ("counts-runs", 1, "state of the process that outlives a run"),
-        ("keeps-its-first-draw", 3, "state of the process that outlives a run"),
+        ("counts-runs", 1, "process state that outlives a run"),
+        ("keeps-its-first-draw", 3, "process state that outlives a run"),
         ("reads-its-process-id", 1, "a value that each process gets once"),
         ("reads-entropy", 1, "entropy that bypasses libc"),
     ] {

@@ -312,12 +312,9 @@ fn no_more_failures_are_reported_than_asked_for() {
             assert!(says.contains(&format!("FOUND  {heading}{seed}\n")), "{says}");
         }
         assert!(says.contains(&format!(": {failures} of 90 runs done")), "{says}");
-        let runs = if failures == 1 { "run" } else { "runs" };
-        assert!(
-            says.contains(&format!(
-                "\n{failures} of {failures} {runs} failed: a failure rate of 1.0"
-            ))
-        );
+        let end =
+            if failures == 1 { "run failed\n" } else { "runs failed: a failure rate of 100 %" };
+        assert!(says.contains(&format!("\n{failures} of {failures} {end}")));
         // Equal failures share a report, and the others get one line each.
         assert_eq!(count("  Lesson:"), 1, "{says}");
         if failures == 5 {

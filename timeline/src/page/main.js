@@ -354,6 +354,6 @@ decodePage(find("data").textContent)
     performance.mark("interactive");
   })
   .catch((error) => {
-    fill("detail", `This file is damaged, or the browser is too old: ${error}`);
+    fill("detail", `This file is corrupt, or the browser is too old: ${error}`);
     throw error;
   });

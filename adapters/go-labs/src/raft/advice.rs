@@ -51,14 +51,15 @@ pub(crate) const ADVICE: &[Advice] = &[
         &["message-count"],
         "the term changed",
         "3A",
-        "Each heartbeat must reset the election timer of its follower, and the timeout must be \
-         several times as long as the pause between two heartbeats.",
+        "Each heartbeat must reset the follower's election timer, and the timeout must be several \
+         times the heartbeat interval.",
     ),
     (
         &["message-count"],
         "calls in a second",
         "3A",
-        "If each heartbeat repeats its `Call` until it succeeds, they pile up while replies are lost.",
+        "If each heartbeat retries its `Call` until it succeeds, they pile up while replies are \
+         lost.",
     ),
     (&["message-count"], "at most", "3A", "A leader sends at most ten heartbeats a second."),
     (
@@ -76,7 +77,7 @@ pub(crate) const ADVICE: &[Advice] = &[
          from the request, and counts copies only for entries of its own term (Figure 8). After \
          each `Lock`, a sender checks that it still leads in its term.",
     ),
-    (&["committed-immutable"], "", "3C", "Call `persist` after each change of the log."),
+    (&["committed-immutable"], "", "3C", "Call `persist` after each change to the log."),
     (
         &["apply-order"],
         "directly after",
@@ -87,7 +88,8 @@ pub(crate) const ADVICE: &[Advice] = &[
         &["apply-order"],
         "restores",
         "3A",
-        "A snapshot must never take the service back, and `InstallSnapshot` can arrive late or twice.",
+        "A snapshot must never roll the service back, and `InstallSnapshot` can arrive late or \
+         twice.",
     ),
     (
         &["apply-order", "snapshot-matches-log"],
@@ -125,7 +127,7 @@ pub(crate) const ADVICE: &[Advice] = &[
         &["lab-interface"],
         "exported method",
         "3A",
-        "The name in a `Call` must be that of the handler, which begins with a capital letter.",
+        "The name in a `Call` must match the handler's, which begins with a capital letter.",
     ),
     (
         &["disk-size"],

@@ -16,14 +16,14 @@ const OF_ALL_YEARS: &[Advice] = &[
         NO_RESULT,
         "has not answered",
         "4A",
-        "A handler must return when its server loses the leadership, and must get a result that \
-         comes before it waits.",
+        "A handler must return when its server loses leadership, and must not miss a result that \
+         arrives before it starts waiting.",
     ),
     (
         NO_RESULT,
         "makes no calls",
         "2",
-        "The clerk waits for something else than a call, such as a lock or a channel.",
+        "The clerk is waiting for something other than a call, such as a lock or a channel.",
     ),
     (
         &["same-order"],
@@ -44,8 +44,8 @@ const OF_ALL_YEARS: &[Advice] = &[
         &["disk-size"],
         "the log of",
         "4A",
-        "After each command, each server compares the size of Raft's state with `maxraftstate`, \
-         and calls `Snapshot`: also a follower.",
+        "After each command, every server (followers too) must compare Raft's state size with \
+         `maxraftstate` and call `Snapshot` if needed.",
     ),
     (
         &["disk-size"],
@@ -58,7 +58,7 @@ const OF_ALL_YEARS: &[Advice] = &[
         &["speed"],
         "",
         "4A",
-        "The time is virtual, so only waiting counts. Follow one put and find the gap: a `Start` \
+        "Time is simulated, so only waiting counts. Follow one put and find the gap: a `Start` \
          that leaves its entry to the next heartbeat, a loop that polls, or a clerk that searches \
          for the leader each time.",
     ),
@@ -80,7 +80,7 @@ const OF_ALL_YEARS: &[Advice] = &[
         &["lab-interface"],
         "parameter",
         "2",
-        "shardlab calls the functions of the skeleton, and cannot see your changes of the tester.",
+        "shardlab calls the skeleton's functions, and cannot see your changes to the tester.",
     ),
     (
         &["budget-exceeded", "message-count"],
@@ -134,8 +134,8 @@ const SINCE_2025: &[Advice] = &[
         NO_RESULT,
         "",
         "5A",
-        "A clerk asks for the configuration again if its group stays silent. A controller repeats \
-         each step until the group has taken it. A snapshot keeps which shards the group serves.",
+        "A clerk asks for the configuration again if its group stays silent. A controller retries \
+         each step until the group accepts it. A snapshot records which shards the group serves.",
     ),
     (
         WRONG_RESULT,
@@ -148,9 +148,9 @@ const SINCE_2025: &[Advice] = &[
         "interrupted controllers",
         "5C",
         "Here a controller does not return after its successor has taken over. If a group stays \
-         silent, it may have left for good: look whether the configuration is newer by now.",
+         silent, it may have left permanently, so check whether there is a newer configuration.",
     ),
-    (NO_RESULT, "", "5B", "`InitController` completes the change of its predecessor."),
+    (NO_RESULT, "", "5B", "`InitController` completes its predecessor's change."),
     (
         NO_RESULT,
         "",
@@ -164,14 +164,14 @@ const UNTIL_2024: &[Advice] = &[
         WRONG_RESULT,
         "",
         "2",
-        "If an append appears twice, the server has not recognized a repeated request. If one is \
+        "If an append appears twice, the server failed to detect a duplicate request. If one is \
          missing, two requests have the same id.",
     ),
     (
         WRONG_RESULT,
         "",
         "4A",
-        "Look for a repetition when a command is applied, not only in the handler. Another leader's \
+        "Check for duplicates when a command is applied, not only in the handler. Another leader's \
          command can appear at the index from `Start`. A get goes through the log too.",
     ),
     (
@@ -192,7 +192,8 @@ const UNTIL_2024: &[Advice] = &[
         NO_RESULT,
         "",
         "5B",
-        "A new leader must continue the moves of its predecessor, and it learns of old entries only \
-         after a command of its own term. No server may hold its lock while it calls another group.",
+        "A new leader must continue its predecessor's moves, and it learns of old entries only \
+         after a command of its own term. No server may hold its lock while it calls another \
+         group.",
     ),
 ];

@@ -15,14 +15,15 @@ use std::time::Duration;
 
 #[derive(Parser)]
 pub struct BackupArgs {
-    /// Write the backup to this file or pipe. It replaces an existing file only when it is
-    /// finished. `-` is standard output, or standard input with --verify.
+    /// File or pipe to write the backup to. An existing file is not replaced until the backup is
+    /// complete. Use `-` for standard output, or for standard input with --verify.
     file: PathBuf,
-    /// Write nothing: verify the checksums of FILE, and say what it contains. Needs no cluster.
+    /// Verify the checksums in FILE and summarize its contents instead of taking a backup. This
+    /// does not need a running cluster.
     #[arg(long)]
     verify: bool,
-    /// Leave out the shards that are unavailable, and then mark the backup as partial. With
-    /// --verify, accept a partial backup.
+    /// Skip unavailable shards, marking the backup as partial if there are any. With --verify,
+    /// accept a partial backup.
     #[arg(long)]
     partial: bool,
     #[command(flatten)]
@@ -57,25 +58,26 @@ fn optional_dir(dir: clap::Arg) -> clap::Arg {
 #[command(mut_arg("dir", optional_dir))]
 #[command(mut_arg("shards", |it| it.help("Create this many shards [default: as in the backup]")))]
 pub struct RestoreArgs {
-    /// A file from `cluster backup`, or a pipe. `-` is standard input.
+    /// File or pipe to read, as written by `cluster backup`. Use `-` for standard input.
     file: PathBuf,
-    /// Accept a partial backup. The keys of the shards that it lacks stay absent.
+    /// Accept a partial backup. Keys in the missing shards are not restored.
     #[arg(long)]
     partial: bool,
-    /// Accept a partial backup, and take the shards that it lacks from this complete backup.
+    /// Accept a partial backup, and fill in its missing shards from this complete backup.
     #[arg(long, value_name = "FILE")]
     rest_from: Option<PathBuf>,
     #[command(flatten)]
     cluster: UpArgs,
-    /// Create no cluster: write to the empty cluster of this node. Repeat the option for
-    /// alternatives [env: SHARDLAB_ENDPOINT, unless there is a directory]
+    /// Restore into the empty cluster that this node belongs to, instead of creating a new one.
+    /// Repeat the option to list fallback nodes [env: SHARDLAB_ENDPOINT, unless a directory is
+    /// given]
     #[arg(long, value_name = "HOST:PORT", conflicts_with_all = OF_NEW_CLUSTER)]
     endpoint: Vec<String>,
-    /// With --endpoint, accept a cluster that has keys. Those in the backup are overwritten, and
-    /// the others stay.
+    /// With --endpoint, restore even if the cluster is not empty. Keys that are in the backup are
+    /// overwritten, and all other keys are left alone.
     #[arg(long)]
     force: bool,
-    /// With --endpoint, limit the time of each step [default: 30s]
+    /// Timeout for each step when using --endpoint [default: 30s]
     #[arg(long, value_name = "DURATION", value_parser = positive_duration)]
     timeout: Option<Duration>,
     #[command(flatten)]

@@ -32,8 +32,8 @@ pub async fn current_members(
     if group.lacks_majority() && client.nodes().iter().any(|node| node.role == role) {
         let problems = group.problems().join("; ");
         return Err(CliError::unknown(format!(
-            "{problems}; start the servers that are down, or use \
-             `cluster recover` if they are lost for good"
+            "{problems}; start the servers that are down, or use `cluster recover` if they are \
+             permanently lost"
         )));
     }
     Ok(wait_for_leader(client, role, timeout).await?.members)

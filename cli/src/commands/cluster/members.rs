@@ -23,8 +23,8 @@ pub struct MembersArgs {
     /// Group number, or `controller`.
     #[arg(value_parser = parse_role)]
     group: NodeRole,
-    /// Change the members to exactly these nodes (names or addresses), one by one. New nodes must
-    /// be running and configured with `joins = true`.
+    /// Add and remove members, one at a time, until the group consists of these nodes (names or
+    /// addresses). New nodes must already be running with `joins = true`.
     #[arg(long, value_delimiter = ',', value_name = "NODE,...")]
     set: Vec<String>,
     /// Print JSON.
@@ -34,13 +34,15 @@ pub struct MembersArgs {
     cluster: ClusterArgs,
 }
 
-/// Replace a server permanently with a new one.
+/// Permanently replace a server with a new one.
 ///
-/// Starts the new server and waits until it has caught up and votes. Then removes the old server
-/// from the group and stops it. If the command is interrupted, run it again to continue.
+/// This starts the new server and waits for it to catch up and become a voter, then removes the old
+/// server from the group and stops it. If the command is interrupted, run it again to pick up where
+/// it left off.
 ///
-/// If the cluster spans several machines, first list the new server in the configuration, with
-/// `joins = true` and `replaces = "NODE"`, and start it on its machine.
+/// If the cluster spans several machines, you need to start the new server yourself first. Add it
+/// to the configuration with `joins = true` and `replaces = "NODE"`, then start it on its own
+/// machine.
 #[derive(Parser)]
 pub struct ReplaceArgs {
     /// Name or address of the old server.

@@ -34,51 +34,57 @@ pub struct ClusterCommandArgs {
 
 #[derive(Subcommand)]
 enum ClusterCommand {
-    /// Start a cluster on this machine and show its status. Ctrl-C stops the cluster.
+    /// Start a cluster on this machine and show its status. Press Ctrl-C to stop it.
     ///
-    /// Creates a controller and replica groups, as processes on free ports. If the directory
-    /// already contains a cluster, starts the nodes of that cluster.
+    /// This creates a controller and replica groups, with each server running as a separate process
+    /// on a free port. If the directory already contains a cluster, that cluster is started
+    /// instead.
     Up(up::UpArgs),
-    /// Stop all nodes of a cluster on this machine gracefully.
+    /// Gracefully stop all of a cluster's nodes on this machine.
     ///
     /// Use this if `cluster up` was killed and its nodes are still running.
     Down(DownArgs),
     /// Show the status of all nodes, or the details of one node.
     Status(StatusArgs),
-    /// Show the cluster live: health, groups, nodes, load and hottest keys. Press q to quit.
+    /// Monitor the cluster's health, groups, nodes, load and hottest keys. Press q to quit.
     ///
-    /// Shows what the dashboard shows in a browser. If the output is not a terminal, prints the
-    /// current values once, as text.
+    /// This is the terminal version of the web dashboard. If the output is not a terminal, the
+    /// command prints the current values once and exits.
     Top(TopArgs),
     /// Kill a node (SIGKILL).
     Kill(NodeArgs),
-    /// Stop a node gracefully. A leader first transfers its leadership.
+    /// Stop a node gracefully. If it is the leader, it transfers leadership first.
     Stop(NodeArgs),
-    /// Start a node and wait until it serves. If it is running, stop it gracefully first.
+    /// Start a node and wait until it is ready. A running node is stopped gracefully first.
     Restart(NodeArgs),
-    /// Add a group to the configuration, and wait until it has its shards.
+    /// Add a group to the configuration and wait for its shards to arrive.
     ///
-    /// First starts the nodes of the group that belong to this machine. Creates an unknown group
-    /// only if the whole cluster is on this machine. Exits with 3 if no data moves for --timeout.
+    /// Any of the group's nodes that belong to this machine are started first. If the group does
+    /// not exist yet, it is created, provided that the whole cluster runs on this machine. The
+    /// command exits with code 3 if no data moves within --timeout.
     Join(JoinArgs),
-    /// Remove a group from the configuration, and wait until its nodes are safe to switch off.
+    /// Remove a group from the configuration and wait until its nodes are safe to shut down.
     ///
-    /// The other groups get its shards, and its nodes keep running. Exits with 3 if no data moves
-    /// for --timeout. The change then stays in effect: repeat the command to wait again.
+    /// The group hands its shards over to the remaining groups, but its nodes are left running. If
+    /// no data moves within --timeout, the command exits with code 3. This does not cancel the
+    /// change, so you can run the command again to keep waiting.
     Leave(LeaveArgs),
-    /// Move a shard to a group, and wait until it has arrived.
+    /// Move a shard to a group and wait for the move to finish.
     Move(MoveArgs),
     Members(MembersArgs),
     Replace(ReplaceArgs),
-    /// Save all keys of a running cluster to a file, while the cluster continues to serve.
+    /// Back up all keys to a file while the cluster keeps serving requests.
     ///
-    /// The file has each shard as it was at one instant after this command began.
+    /// Each shard is saved as a consistent snapshot, taken at some point after the command started.
     Backup(backup::BackupArgs),
-    /// Create a cluster on this machine with the keys of a backup, or write them to an empty one.
+    /// Restore a backup into a new cluster on this machine, or into an existing empty cluster.
     ///
-    /// With --dir, the cluster gets a new id; start it with `cluster up`. For several machines,
-    /// start a new cluster there, let its groups join, and use --endpoint. Versions start again,
-    /// and each time to live continues where it was.
+    /// With --dir, this creates a cluster with a new id, which you can then start with
+    /// `cluster up`. To restore onto several machines, start a new cluster on them, join its
+    /// groups, and point --endpoint at it.
+    ///
+    /// Restoring resets each key's version number. A key with a TTL keeps the time it had left when
+    /// the backup was taken.
     Restore(backup::RestoreArgs),
     Recover(recover::RecoverArgs),
     Upgrade(UpgradeArgs),
@@ -86,7 +92,8 @@ enum ClusterCommand {
 
 #[derive(Parser)]
 struct StatusArgs {
-    /// Name or address of a node [default: all nodes]. `g1-leader` is the leader of group 1.
+    /// Name or address of a node, or an alias such as `g1-leader` for the leader of group 1
+    /// [default: all nodes]
     node: Option<String>,
     /// Print JSON.
     #[arg(long)]
@@ -112,8 +119,8 @@ struct DownArgs {
 
 #[derive(Parser)]
 struct NodeArgs {
-    /// Name or address of the node. `g1-leader` is the leader of group 1, and `m-leader` is the
-    /// leader of the controller.
+    /// Name or address of the node. You can also write `g1-leader` for the leader of group 1, or
+    /// `m-leader` for the controller's leader.
     node: String,
     #[command(flatten)]
     cluster: ClusterArgs,

@@ -15,21 +15,21 @@ const DISCOVERY_OFFSET: u32 = 1_000;
 
 #[derive(clap::Args)]
 pub struct ProtocolArgs {
-    /// Serve gRPC to programs on this machine: the first node on port PORT+1, the second on PORT+2,
-    /// and so on. Without a PORT, the ports begin at 7001. An existing cluster keeps its ports.
+    /// Serve gRPC to local clients. The first node listens on PORT+1, the second on PORT+2, and so
+    /// on, starting at 7001 if you omit PORT. An existing cluster keeps its ports.
     #[arg(long, value_name = "PORT", num_args = 0..=1)]
     grpc: Option<Option<u16>>,
-    /// Serve Redis clients on this machine: the first node on port PORT+1, the second on PORT+2,
-    /// and so on. A new cluster without a secret or TLS does so by default, from port 6380. An
-    /// existing cluster keeps its ports.
+    /// Serve local Redis clients. The first node listens on PORT+1, the second on PORT+2, and so
+    /// on. This is on by default, starting at port 6380, for a new cluster that uses neither a
+    /// secret nor TLS. An existing cluster keeps its ports.
     #[arg(long, value_name = "PORT", num_args = 0..=1)]
     redis: Option<Option<u16>>,
-    /// Serve memcached clients in the same way, by default from port 11212. The discovery port of a
-    /// node is 1000 higher.
+    /// Like --redis, but for memcached clients, with default ports starting at 11212. Each node's
+    /// discovery port is its memcached port plus 1000.
     #[arg(long, value_name = "PORT", num_args = 0..=1)]
     memcached: Option<Option<u16>>,
-    /// Answer Redis clients with MOVED for the keys of other groups, instead of forwarding their
-    /// commands. The cluster keeps this setting.
+    /// Redirect Redis clients with MOVED when a key belongs to another group, instead of forwarding
+    /// the command. This setting is saved with the cluster.
     #[arg(long)]
     redis_redirects: bool,
     /// Use any free ports instead of the default ports for gRPC, Redis and memcached.

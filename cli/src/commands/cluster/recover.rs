@@ -10,18 +10,20 @@ use shardlab::shardmaster::ShardId;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-/// Save all keys after a group or the controller has lost its majority for good.
+/// Salvage all keys after a group or the controller has permanently lost its majority.
 ///
-/// Takes each shard from its group if that works, and otherwise from the most up-to-date survivor.
-/// Says which writes may be lost, and changes nothing in the cluster. First stop the clients and
-/// start all servers that still have their data. Then continue with `cluster restore FILE`: old
-/// servers, cursors and ETags do not fit the restored cluster.
+/// Each shard is read from its group if possible, and otherwise from the most up-to-date surviving
+/// server. The command reports which writes may have been lost, and does not modify the cluster.
+///
+/// Before you run it, stop all clients and start every server that still has its data. Afterwards,
+/// run `cluster restore FILE` to create a new cluster. Servers, watch cursors and ETags from the
+/// old cluster cannot be used with the new one.
 #[derive(Parser)]
 pub(super) struct RecoverArgs {
     /// Write the backup to this file, which must not exist.
     #[arg(required_unless_present = "dry_run")]
     file: Option<PathBuf>,
-    /// Say what can be saved and what may be lost, and write nothing.
+    /// Report what can be saved and what may be lost, without writing a backup.
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]

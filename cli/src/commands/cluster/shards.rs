@@ -17,7 +17,7 @@ use std::time::Instant;
 
 #[derive(Args)]
 struct HandoverArgs {
-    /// Return when the controller has recorded the change, before any shard has moved.
+    /// Return as soon as the controller records the change, without waiting for shards to move.
     #[arg(long)]
     no_wait: bool,
     /// Print the number of the new configuration as JSON.
@@ -32,8 +32,9 @@ pub struct LeaveArgs {
     /// Group number.
     #[arg(value_parser = parse_group)]
     group: GroupId,
-    /// Remove the group even if it is the last one. Then no key can be read or written until a
-    /// group joins. Also remove it if a group that would get its shards is down, full or held up.
+    /// Remove the group even if a group that would receive its shards is down, full or stalled.
+    /// This also lets you remove the last group, which makes all keys unavailable until another
+    /// group joins.
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -45,10 +46,11 @@ pub struct JoinArgs {
     /// Group number.
     #[arg(value_parser = parse_group)]
     group: GroupId,
-    /// Create this many servers in a new group [default: as many as the controller has]
+    /// Number of servers to create for a new group [default: the same as the controller]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=9))]
     replicas: Option<u32>,
-    /// Join even if the group lacks room for its shards, or if an earlier change is held up.
+    /// Join even if the group has too little disk space for its shards, or an earlier change is
+    /// stalled.
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -62,7 +64,7 @@ pub struct MoveArgs {
     /// Group number.
     #[arg(value_parser = parse_group)]
     group: GroupId,
-    /// Move the shard even if the group is down or full, or if an earlier change is held up.
+    /// Move the shard even if the group is down or full, or if an earlier change is stalled.
     #[arg(long)]
     force: bool,
     #[command(flatten)]

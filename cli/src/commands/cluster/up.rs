@@ -37,7 +37,7 @@ const RESTORING: &str = "restoring";
 
 #[derive(Parser)]
 pub struct UpArgs {
-    /// Store the cluster in this directory. An existing cluster continues with its data.
+    /// Directory to store the cluster in. An existing cluster restarts with its data intact.
     #[arg(long, value_name = "DIR", env = "SHARDLAB_DIR", hide_env_values = true)]
     pub dir: PathBuf,
     /// Create this many replica groups [default: 2]
@@ -49,20 +49,20 @@ pub struct UpArgs {
     /// Create this many shards. The number cannot change later [default: 16]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub shards: Option<u32>,
-    /// Require the shared secret in this file from all nodes and clients. An existing cluster keeps
-    /// its secret.
+    /// Require all nodes and clients to authenticate with the shared secret in this file. An
+    /// existing cluster keeps its secret.
     #[arg(long, value_name = "FILE")]
     pub secret_file: Option<PathBuf>,
-    /// Use TLS between nodes and for this command, but not for HTTP, gRPC, Redis and memcached.
-    /// Creates a CA and all certificates in DIR/tls.
+    /// Use TLS between nodes and for this command, creating a CA and certificates in DIR/tls. HTTP,
+    /// gRPC, Redis and memcached connections stay unencrypted.
     #[arg(long)]
     tls: bool,
-    /// Like --tls, and also use TLS for HTTP, gRPC, Redis and memcached. Every client then needs a
-    /// certificate. The cluster keeps this setting.
+    /// Like --tls, but also use TLS for HTTP, gRPC, Redis and memcached, so every client needs a
+    /// certificate. This setting is saved with the cluster.
     #[arg(long)]
     tls_all: bool,
-    /// Serve HTTP to programs on this machine: the first node on port PORT+1, the second on PORT+2,
-    /// and so on. Without a PORT, the ports begin at 8001. An existing cluster keeps its ports.
+    /// Serve HTTP to local clients. The first node listens on PORT+1, the second on PORT+2, and so
+    /// on, starting at 8001 if you omit PORT. An existing cluster keeps its ports.
     #[arg(long, value_name = "PORT", num_args = 0..=1, default_missing_value = "8000")]
     http: Option<u16>,
     #[command(flatten)]

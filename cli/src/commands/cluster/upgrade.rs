@@ -7,20 +7,21 @@ use server::upgrade::{self, UpgradeError, UpgradeOutcome};
 use std::io::Write;
 use std::path::PathBuf;
 
-/// Convert a stopped cluster of an earlier release to the format of this one.
+/// Convert a stopped cluster from an earlier release's format to the current one.
 ///
-/// Keeps all keys, values and versions, the groups, addresses, secret and certificates. The old
-/// files stay in each data directory, as `owner.format-1` and `disk.format-1`. If the command is
-/// interrupted, run it again.
+/// All keys, values and versions are preserved, as are the cluster's groups, addresses, secret and
+/// certificates. The old files remain in each data directory as `owner.format-1` and
+/// `disk.format-1`. If the command is interrupted, you can safely run it again.
 ///
-/// For a cluster on several machines, first copy `cluster.toml` and the data directories of all
-/// nodes into DIR, each under the name of its node (see docs/how-to/upgrade.md).
+/// If the cluster spans several machines, first copy `cluster.toml` and every node's data directory
+/// into DIR, naming each directory after its node. See docs/how-to/upgrade-early-releases.md for
+/// details.
 #[derive(Parser)]
 pub struct UpgradeArgs {
     /// Convert the cluster in this directory.
     #[arg(long, value_name = "DIR", env = "SHARDLAB_DIR", hide_env_values = true)]
     dir: PathBuf,
-    /// Report what the old files contain, and change nothing.
+    /// Report what the old files contain without converting them.
     #[arg(long)]
     dry_run: bool,
 }

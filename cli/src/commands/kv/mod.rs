@@ -15,27 +15,27 @@ use std::path::PathBuf;
 use std::time::Duration;
 use watch::{WatchArgs, watch};
 
-/// Read and write keys of a cluster.
+/// Read and write keys in a cluster.
 #[derive(Parser)]
 pub struct KvArgs {
     #[command(subcommand)]
     command: KvCommand,
-    /// Print results as JSON, with one object on each line. Bytes that are not UTF-8 have the form
+    /// Print results as JSON, one object per line. Data that is not valid UTF-8 is printed as
     /// `{"hex":"ff00"}`.
     #[arg(long, global = true)]
     json: bool,
-    /// Read and print keys percent-encoded, as HTTP lists them. Each key then takes one line, with
-    /// the control characters of its value escaped.
+    /// Accept and print percent-encoded keys, as in HTTP listings. Control characters in values are
+    /// escaped too, so that each key fits on one line.
     #[arg(long, global = true)]
     encoded: bool,
-    /// Connect to this node of the cluster. Repeat the option for alternatives [env:
-    /// SHARDLAB_ENDPOINT]
+    /// Connect to the cluster through this node. Repeat the option to list fallback nodes
+    /// [env: SHARDLAB_ENDPOINT]
     #[arg(long, alias = "entry", global = true, value_name = "HOST:PORT")]
     endpoint: Vec<String>,
-    /// Use the cluster in this directory on this machine [env: SHARDLAB_DIR]
+    /// Use the local cluster stored in this directory [env: SHARDLAB_DIR]
     #[arg(long, global = true, value_name = "DIR", conflicts_with = "endpoint")]
     dir: Option<PathBuf>,
-    /// Limit the time of each operation, including retries.
+    /// Timeout for each operation, including retries.
     #[arg(long, global = true, value_name = "DURATION", value_parser = positive_duration, default_value = "10s")]
     timeout: Duration,
     /// Read the cluster's shared secret from this file. Not needed with --dir [env:
@@ -50,18 +50,23 @@ pub struct KvArgs {
 enum KvCommand {
     #[command(flatten)]
     Operation(KvOperation),
-    /// Print the changes of keys as they happen: the kind, the key and the written bytes, separated
-    /// by tabs.
+    /// Watch keys and print changes as they happen.
     ///
-    /// Keys and values can contain tabs and line breaks, so scripts should use --json or --encoded.
+    /// Each line shows the kind of change, the key and the bytes written, separated by tabs. Since
+    /// keys and values can themselves contain tabs and newlines, scripts should use --json or
+    /// --encoded.
     ///
-    /// Prints the changes of each key in order and exactly once, and waits while a group has no
-    /// leader. Prints the cursor to standard error at the start and at the end, and with --json in
-    /// each change. Exits with 1 if the cluster no longer has the changes after the cursor.
+    /// Changes to a key are printed in order and exactly once. If a group has no leader, the watch
+    /// waits until one is elected.
+    ///
+    /// To let you resume later with --from, the command prints a cursor to standard error when it
+    /// starts and stops. With --json, every change includes a cursor too. If the cluster has
+    /// already discarded the changes that follow a cursor, the command exits with code 1.
     Watch(WatchArgs),
     /// Run commands interactively or from a pipe.
     ///
-    /// From a pipe, continues after errors, and exits with the code of the first one.
+    /// When reading from a pipe, the shell keeps going after a command fails, and returns the exit
+    /// code of the first failure.
     #[command(after_help = shell::HELP)]
     Shell,
 }

@@ -15,44 +15,43 @@ use std::time::Duration;
 
 #[derive(Subcommand)]
 pub enum KvOperation {
-    /// Print the value of a key. Exits with 1 if the key is absent.
+    /// Print the value of a key. Exits with 1 if the key does not exist.
     Get {
         /// Key to read.
         key: String,
-        /// Print exactly the value, even on a terminal, and no line break after it.
+        /// Print the value byte for byte with no trailing newline, even on a terminal.
         #[arg(long)]
         raw: bool,
-        /// Accept a value that may be out of date, from any server of the group. Prints how old the
-        /// value can be to standard error.
+        /// Allow any server in the group to answer, even though its value may be out of date. The
+        /// value's maximum staleness is printed to standard error.
         #[arg(long)]
         stale: bool,
     },
-    /// Set the value of a key. Prints the new version.
+    /// Set the value of a key and print its new version.
     Put {
         /// Key to write.
         key: String,
         #[command(flatten)]
         value: ValueArgs,
-        /// Let the key expire after this time [default: never]
+        /// Expire the key after this long [default: never]
         #[arg(long, value_name = "DURATION", value_parser = positive_duration)]
         ttl: Option<Duration>,
     },
-    /// Set the value of a key that exists. Prints the new version. Exits with 1 if the key is
-    /// absent.
+    /// Overwrite an existing key and print its new version. Exits with 1 if the key does not exist.
     Update {
         /// Key to write.
         key: String,
         #[command(flatten)]
         value: ValueArgs,
     },
-    /// Append to the value of a key. Prints the new version.
+    /// Append to the value of a key and print its new version.
     Append {
         /// Key to write.
         key: String,
         #[command(flatten)]
         value: ValueArgs,
     },
-    /// Add to a 64-bit counter. Prints the new value. An absent key counts as 0.
+    /// Add to a 64-bit counter and print the result. A missing key is treated as 0.
     Incr {
         /// Key of the counter.
         key: String,
@@ -60,7 +59,7 @@ pub enum KvOperation {
         #[arg(default_value_t = 1, allow_negative_numbers = true)]
         by: i64,
     },
-    /// Delete a key. Exits with 1 if the key is absent.
+    /// Delete a key. Exits with 1 if the key does not exist.
     Delete {
         /// Key to delete.
         key: String,
@@ -68,16 +67,16 @@ pub enum KvOperation {
     /// Set the value of a key if a condition holds (compare-and-set). Exits with 1 if the condition
     /// does not hold.
     Cas(CasArgs),
-    /// Print keys and their values in the order of the keys. A tab separates key and value.
+    /// List keys and their values in key order, separated by a tab.
     ///
-    /// Reads up to 1024 keys per request. Each value is current when its shard is read
-    /// (linearizable), but the requests run one after another, so the whole result can mix old and
-    /// new states.
+    /// A scan is not a point-in-time snapshot, because it makes a series of requests for up to 1024
+    /// keys each. Every value is up to date when its shard is read (the read is linearizable), but
+    /// the result as a whole can mix older and newer data.
     Scan {
         /// Print only keys with this prefix.
         #[arg(default_value = "")]
         prefix: String,
-        /// Print only keys after this one. Pass the last key of a scan to continue it.
+        /// Start after this key. To resume a scan, pass the last key it printed.
         #[arg(long, value_name = "KEY")]
         after: Option<String>,
         /// Print at most this many keys.
@@ -99,13 +98,13 @@ pub struct CasArgs {
 #[derive(clap::Args)]
 #[group(required = true, multiple = false)]
 struct Condition {
-    /// Require that the key has this value. Takes the same forms as VALUE.
+    /// Write only if the key currently has this value. Accepts the same forms as VALUE.
     #[arg(long, value_name = "OLD")]
     expect: Option<String>,
-    /// Require that the key is absent.
+    /// Write only if the key does not exist.
     #[arg(long)]
     absent: bool,
-    /// Require that the key has this version, or this ETag of HTTP.
+    /// Write only if the key currently has this version or HTTP ETag.
     #[arg(long)]
     version: Option<u64>,
 }

@@ -12,11 +12,11 @@ use std::pin::pin;
 
 #[derive(clap::Args)]
 pub struct WatchArgs {
-    /// Print only changes of keys with this prefix.
+    /// Watch only keys with this prefix.
     #[arg(default_value = "")]
     prefix: String,
-    /// Start after this cursor of an earlier watch, or at the first write with `0`. By default,
-    /// start now.
+    /// Resume from a cursor printed by an earlier watch, or pass `0` to start at the first write.
+    /// By default, only new changes are printed.
     #[arg(long, value_name = "CURSOR")]
     from: Option<WatchCursor>,
     /// Exit after this many changes.

@@ -23,16 +23,16 @@ pub struct RingScanArgs {
     /// Print only keys with this prefix.
     #[arg(default_value = "")]
     prefix: String,
-    /// Print only keys after this one. Pass the last key of a scan to continue it.
+    /// Start after this key. To resume a scan, pass the last key it printed.
     #[arg(long, value_name = "KEY")]
     after: Option<String>,
     /// Print at most this many keys.
     #[arg(long, value_name = "N", default_value_t = 1_000)]
     limit: usize,
-    /// Require this many homes of each key [default: the R of the ring]
+    /// Number of each key's home replicas that must reply [default: the ring's R]
     #[arg(long, value_name = "R")]
     r: Option<usize>,
-    /// Read and print keys as percent-encoded, as in a URL.
+    /// Accept and print percent-encoded keys, as in a URL.
     #[arg(long)]
     encoded: bool,
     /// Print a line of JSON for each key.
@@ -42,24 +42,25 @@ pub struct RingScanArgs {
 
 #[derive(Args)]
 pub struct RingBackupArgs {
-    /// Write the backup to this file or pipe. It replaces an existing file only when it is
-    /// finished. `-` is standard output, or standard input with --verify.
+    /// File or pipe to write the backup to. An existing file is not replaced until the backup is
+    /// complete. Use `-` for standard output, or for standard input with --verify.
     pub file: PathBuf,
-    /// Write nothing: verify the checksums of FILE, and say what it contains. Needs no ring.
+    /// Verify the checksums in FILE and summarize its contents instead of taking a backup. This
+    /// does not need a running ring.
     #[arg(long)]
     pub verify: bool,
-    /// Require only this many homes of each key, which can miss writes [default: N - W + 1, and
-    /// with sloppy quorums all members but W - 1]
+    /// Number of each key's home replicas that must reply. If you lower this, the backup may miss
+    /// writes [default: N - W + 1, or all but W - 1 members with sloppy quorums]
     #[arg(long, value_name = "R", conflicts_with = "verify")]
     r: Option<usize>,
 }
 
 #[derive(Args)]
 pub struct RingRestoreArgs {
-    /// A file from `ring backup`, or a pipe. `-` is standard input.
+    /// File or pipe to read, as written by `ring backup`. Use `-` for standard input.
     file: PathBuf,
-    /// Accept a ring that has keys. Later writes stay, other values become siblings, and deleted
-    /// keys can return.
+    /// Restore even if the ring is not empty. Newer writes are kept and conflicting values become
+    /// siblings, but deleted keys may reappear.
     #[arg(long)]
     force: bool,
 }

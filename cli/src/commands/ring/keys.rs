@@ -14,18 +14,18 @@ use shardlab::ring::{CausalContext, Quorums, Versions, WriteRequest};
 
 #[derive(Args)]
 struct RingKeyArgs {
-    /// Key.
+    /// Key to operate on.
     key: String,
     /// Read KEY as percent-encoded, as in a URL.
     #[arg(long)]
     encoded: bool,
-    /// Wait for this many replies to a read [default: that of the ring]
+    /// Wait for this many replies to a read [default: the ring's R]
     #[arg(long, value_name = "R")]
     r: Option<usize>,
-    /// Count only the homes of the key, even if the quorums of the ring are sloppy.
+    /// Count only the key's home replicas toward the quorum, even if the ring uses sloppy quorums.
     #[arg(long)]
     strict: bool,
-    /// Let other nodes replace unreachable homes, even if the quorums of the ring are strict.
+    /// Let other nodes stand in for unreachable replicas, even if the ring uses strict quorums.
     #[arg(long, conflicts_with = "strict")]
     sloppy: bool,
     /// Send the request to this node [default: any node that replies]
@@ -46,11 +46,11 @@ pub struct GetArgs {
 pub struct WriteArgs {
     #[command(flatten)]
     key: RingKeyArgs,
-    /// Wait for this many durable copies [default: that of the ring]
+    /// Wait for this many durable copies [default: the ring's W]
     #[arg(long, value_name = "W")]
     w: Option<usize>,
-    /// Do not read first. Replace the values of the `ring get --json` that printed this context.
-    /// Where the last writer wins, a write replaces later values too.
+    /// Skip the initial read, and replace the values that `ring get --json` returned with this
+    /// context. For a last-writer-wins key, any newer value is replaced too.
     #[arg(long, conflicts_with = "r")]
     context: Option<String>,
 }
@@ -61,8 +61,8 @@ pub struct PutArgs {
     write: WriteArgs,
     #[command(flatten)]
     value: ValueArgs,
-    /// Do not read first, and replace nothing: the value becomes a sibling of the others. Where the
-    /// last writer wins, there are no siblings, and the value replaces the earlier one.
+    /// Write without reading first, so that the value is added as a sibling of any existing values.
+    /// A last-writer-wins key has no siblings, so its value is simply replaced.
     #[arg(long, conflicts_with_all = ["context", "r"])]
     blind: bool,
 }
@@ -117,7 +117,7 @@ pub async fn write(ring: &LocalRing, args: WriteArgs, value: Option<Bytes>) -> C
     let context = match &args.context {
         Some(token) => CausalContext::from_token(token, &key).ok_or_else(|| {
             CliError::usage(
-                "the context is damaged, or belongs to another key: use `ring get --json`",
+                "the context is corrupt, or belongs to another key: use `ring get --json`",
             )
         })?,
         None => clerk.get(key.clone(), quorums, connection.deadline()).await?.context,

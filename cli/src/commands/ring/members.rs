@@ -19,23 +19,23 @@ use std::collections::BTreeSet;
 
 #[derive(Args)]
 pub struct JoinArgs {
-    /// Let this node join, which the file of the ring already lists [default: a new node]
+    /// Add this node, which must already be in the ring's configuration file [default: a new node]
     #[arg(value_parser = node_id)]
     node: Option<NodeId>,
     /// Put the new node into this zone [default: the zone with the fewest nodes]
     #[arg(long, conflicts_with = "node")]
     zone: Option<u32>,
-    /// Give the node this many virtual nodes. Its share of the keys is proportional to them.
+    /// Number of virtual nodes to assign, which determines the node's share of the keys.
     #[arg(long, value_name = "COUNT", default_value_t = DEFAULT_VIRTUAL_NODES, value_parser = virtual_nodes())]
     virtual_nodes: u32,
-    /// Join even if the disk of the node seems too small for its keys.
+    /// Join even if the node's disk seems too small for its keys.
     #[arg(long)]
     force: bool,
 }
 
 #[derive(Args)]
 pub struct SpreadArgs {
-    /// Relieve this range [default: the hottest]
+    /// Key range to take load off [default: the hottest]
     #[arg(long, value_parser = clap::value_parser!(u32).range(0..i64::from(RANGES)))]
     range: Option<u32>,
     /// Give the virtual nodes to this node [default: the one with the fewest requests]

@@ -18,7 +18,7 @@ use shardlab::ring::{MAX_VIRTUAL_NODES, RingError};
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Run and use a ring: a store without a leader, which stays available during partitions.
+/// Run and use a ring, a leaderless store that stays available during network partitions.
 #[derive(Parser)]
 pub struct RingArgs {
     #[command(subcommand)]
@@ -26,93 +26,96 @@ pub struct RingArgs {
     /// Use the ring in this directory.
     #[arg(long, global = true, value_name = "DIR", env = "SHARDLAB_DIR", hide_env_values = true)]
     dir: Option<PathBuf>,
-    /// Limit the time of each step [default: 5s for a key, 30s for a scan, backup, restore or
-    /// scrub, else 10m]
+    /// Timeout for each step [default: 5s for single-key operations; 30s for a scan, backup,
+    /// restore or scrub; otherwise 10m]
     #[arg(long, global = true, value_name = "DURATION", value_parser = positive_duration)]
     timeout: Option<Duration>,
 }
 
 #[derive(Subcommand)]
 enum RingCommand {
-    /// Run a ring on this machine until Ctrl-C. An existing ring continues with its data.
+    /// Run a ring on this machine until you press Ctrl-C. An existing ring keeps its data.
     Up(nodes::RingUpArgs),
-    /// Print the values of a key, one on each line. Concurrent writes leave several.
+    /// Print a key's values, one per line. There can be several after concurrent writes.
     Get(keys::GetArgs),
-    /// Read a key, and replace its values by one.
+    /// Read a key, then replace all its values with a new one.
     Put(keys::PutArgs),
-    /// Read a key, and remove its values.
+    /// Read a key, then delete its values.
     Delete(keys::WriteArgs),
-    /// Print the keys in order, with a line for each of their values.
+    /// List keys in order, with one line per value.
     Scan(contents::RingScanArgs),
-    /// Save all keys with their siblings to a file, while the ring serves.
+    /// Back up all keys and their siblings to a file while the ring keeps serving requests.
     Backup(contents::RingBackupArgs),
-    /// Write the keys of a backup to a running ring.
+    /// Restore a backup into a running ring.
     Restore(contents::RingRestoreArgs),
-    /// Show the nodes with their state and load, and the hot ranges.
+    /// Show each node's state and load, and the busiest key ranges.
     Status {
-        /// Show what this node knows [default: the first one that replies]
+        /// Show this node's view of the ring [default: the first node to reply]
         #[arg(long, value_name = "NODE", value_parser = node_id)]
         via: Option<NodeId>,
         /// Print JSON, which includes all ranges.
         #[arg(long)]
         json: bool,
     },
-    /// Add a node, and wait until it has its keys.
+    /// Add a node and wait for it to receive its keys.
     ///
-    /// Creates a new node only if the whole ring is on this machine.
+    /// The command can create the node for you, but only if the whole ring runs on this machine.
     Join(members::JoinArgs),
-    /// Wait until a node has handed off its keys. Stop it, if it runs on this machine.
+    /// Have a node hand off its keys and leave, then stop it if it runs on this machine.
     Leave {
         #[command(flatten)]
         node: OneNode,
-        /// Begin even if the other nodes seem to lack room for its keys.
+        /// Proceed even if the other nodes seem to have too little disk space for its keys.
         #[arg(long)]
         force: bool,
     },
-    /// Remove members that are lost for good, and wait until their keys have N copies again.
+    /// Remove permanently lost members and wait until their keys have N copies again.
     ///
-    /// All other members must be up. Refuses if the lost ones may have the last copy of a write.
-    /// Removed nodes can never join again. If a node still runs, use `ring leave`.
+    /// Use this only for nodes that are not coming back, because a removed node can never rejoin.
+    /// To retire a node that is still running, use `ring leave` instead. The command refuses to
+    /// proceed if any other member is down, or if the lost nodes may hold the only copy of a write.
     Remove {
         /// Names of the nodes, such as S2.
         #[arg(required = true, value_name = "NODE", value_parser = node_id)]
         nodes: Vec<NodeId>,
-        /// Give up the writes that only these nodes have.
+        /// Proceed even if this loses writes that are stored only on these nodes.
         #[arg(long)]
         accept_loss: bool,
     },
-    /// Let a running node verify all its files, and repair them. Exits with 1 if one is damaged.
+    /// Ask a running node to verify and repair its files. Exits with 1 if any file is corrupt.
     Scrub {
         #[command(flatten)]
         node: OneNode,
         #[command(flatten)]
         pace: ScrubPace,
     },
-    /// Restart a node with an empty disk, and wait until it has its keys again.
+    /// Restart a node with an empty disk and wait for it to recover its keys.
     ///
-    /// Use this after a disk is lost or damaged. The old files stay beside the new ones. Refuses if
-    /// they may have the last copy of a write, and lets a running node pass its keys on first. Each
-    /// wait ends when the node equals each other one for a moment, which a high write rate can
-    /// prevent.
+    /// Use this after a disk is lost or corrupted. If the node is still running, it first passes
+    /// its keys on to the other nodes. The old files are set aside rather than deleted, and the
+    /// command refuses to proceed if they may hold the only copy of a write.
+    ///
+    /// The command waits until it has seen the node in sync with each of its peers, so it may not
+    /// finish while the ring is under a heavy write load.
     Replace {
         #[command(flatten)]
         node: OneNode,
-        /// Give up the writes that only this node has.
+        /// Proceed even if this loses writes that are stored only on this node.
         #[arg(long)]
         accept_loss: bool,
     },
-    /// Add virtual nodes in a hot range to a node, which then takes a part of its keys.
+    /// Spread the load on a hot key range by giving a node more virtual nodes in that range.
     Spread(members::SpreadArgs),
     /// Start a node in the background.
     Start(OneNode),
-    /// Kill a node (SIGKILL). It stays a member.
+    /// Kill a node (SIGKILL) without removing it from the ring.
     Kill(OneNode),
-    /// Run a node in this process until SIGTERM, SIGINT or SIGHUP.
+    /// Run a node in the foreground until it receives SIGTERM, SIGINT or SIGHUP.
     Run {
         #[command(flatten)]
         node: OneNode,
-        /// Append the node's events and messages to this file, for `shardlab view`. They contain
-        /// no keys or values.
+        /// Append the node's events and messages to this file, for `shardlab view`. Keys and values
+        /// are not recorded.
         #[arg(long, value_name = "FILE")]
         events: Option<PathBuf>,
     },

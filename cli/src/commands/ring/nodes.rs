@@ -31,34 +31,35 @@ pub struct RingUpArgs {
     /// Create this many nodes [default: 5]
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..=64))]
     nodes: Option<u32>,
-    /// Assign the nodes to this many zones in turn [default: 1]
+    /// Distribute the nodes round-robin across this many zones [default: 1]
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..=64))]
     zones: Option<u32>,
     /// Store each key on this many nodes [default: 3, or all nodes if there are fewer]
     #[arg(long)]
     n: Option<usize>,
-    /// Let a read wait for this many replies [default: a majority of N]
+    /// Number of replies that a read waits for [default: a majority of N]
     #[arg(long)]
     r: Option<usize>,
-    /// Let a write wait for this many durable copies [default: a majority of N]
+    /// Number of durable copies that a write waits for [default: a majority of N]
     #[arg(long)]
     w: Option<usize>,
-    /// Count only the homes of a key. By default, other nodes replace unreachable homes.
+    /// Count only a key's home replicas toward a quorum. By default, other nodes can stand in for
+    /// replicas that are unreachable.
     #[arg(long)]
     strict: bool,
     /// Give each node this many virtual nodes [default: 128]
     #[arg(long, value_name = "COUNT", value_parser = virtual_nodes())]
     virtual_nodes: Option<u32>,
-    /// Serve HTTP and the dashboard: node 1 on port PORT+1, node 2 on PORT+2, and so on. Without a
-    /// PORT, the ports begin at 8001.
+    /// Serve HTTP and the dashboard. Node 1 listens on PORT+1, node 2 on PORT+2, and so on,
+    /// starting at 8001 if you omit PORT.
     #[arg(long, value_name = "PORT", num_args = 0..=1, default_missing_value = "8000")]
     http: Option<u16>,
-    /// Use TLS between nodes, and for native clients, but not for HTTP. Creates a CA and all
-    /// certificates in DIR/tls.
+    /// Use TLS between nodes and for native clients, creating a CA and certificates in DIR/tls.
+    /// HTTP connections stay unencrypted.
     #[arg(long)]
     tls: bool,
-    /// Like --tls, and also use TLS for HTTP. Every client then needs a certificate. The ring keeps
-    /// this setting.
+    /// Like --tls, but also use TLS for HTTP, so every client needs a certificate. This setting is
+    /// saved with the ring.
     #[arg(long)]
     tls_all: bool,
     #[command(flatten)]

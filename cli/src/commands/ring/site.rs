@@ -108,7 +108,7 @@ impl RingSite for LocalSite {
 
 fn cannot_move(RingDataDir(dir): &RingDataDir, why: &std::io::Error) -> ProcedureError {
     ProcedureError::Refused(format!(
-        "cannot set the files in `{}` aside: {why}; mend that, or mount a new disk there",
+        "cannot set the files in `{}` aside: {why}; fix that, or mount a new disk there",
         dir.display()
     ))
 }

@@ -38,7 +38,7 @@ pub const SUBMIT_RESULT: CheckInfo = CheckInfo::external(
     "`submit` returns the result of its own operation, or else `WrongLeader`. A leader without \
      faults returns the result",
     "§8; the course, part 4A",
-    "The index from `start` is no promise: a later leader can put another command there. Give each \
+    "The index from `start` is not final: a later leader can put another command there. Give each \
      call an id that is unique across servers and restarts, and compare it.",
 );
 
@@ -47,9 +47,10 @@ pub const SUBMIT_RETURNS: CheckInfo = CheckInfo::external(
     "`submit` returns within two seconds after its server has executed the operation or seen a \
      later term, and within two seconds on a server that does not lead",
     "the course, part 4A",
-    "After a change of leader, the log may never grow to the index for which a call waits. Watch \
-     the term as well as the applied commands. The role is not enough: a server can lead again in \
-     a later term. If the operation was executed, its result has not found the waiting call.",
+    "After a leader change, the log may never reach the index that a call is waiting for, so watch \
+     the term as well as the applied commands. Watching the role is not enough, since a server can \
+     lead again in a later term. If the operation was executed, its result never reached the \
+     waiting call.",
 );
 
 pub const SNAPSHOT_STATE: CheckInfo = CheckInfo::external(

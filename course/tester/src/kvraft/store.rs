@@ -19,9 +19,9 @@ pub const SPEED: CheckInfo = CheckInfo::external(
     "speed",
     "Without faults, one client completes at least three puts in each heartbeat interval",
     "the course, part 4B",
-    "The time is virtual, so only waiting counts. Follow one put through the trace and find the \
-     gap: a leader that sends entries only with heartbeats, a loop that polls, or a clerk that \
-     sleeps or searches for the leader each time.",
+    "Time is simulated, so only waiting makes a put slow. Follow one put through the trace and \
+     find the gap: a leader that sends entries only with heartbeats, a loop that polls, or a clerk \
+     that sleeps or searches for the leader each time.",
 );
 
 const PUTS_PER_HEARTBEAT: u32 = 3;

@@ -30,17 +30,17 @@ const MUTUAL_EXCLUSION: CheckInfo = CheckInfo::external(
     "mutual-exclusion",
     "At most one client holds a lock: from the return of `acquire` to the call of `release`",
     "the course, lab 2: the lock",
-    "Find the put with which each of the two clients took the lock, and its result. `Maybe` says \
-     neither that the put succeeded nor that it failed: only the value of the key says that. \
-     `release` must not overwrite a later holder, and `acquire` must wait however long it takes.",
+    "Find the put that each client used to take the lock, and look at its result. `Maybe` does not \
+     tell you whether the put succeeded, so read the key to find out. `release` must not overwrite \
+     a later holder, and `acquire` must wait however long it takes.",
 );
 
 const OPERATION_RETURNS: CheckInfo = CheckInfo::external(
     "operation-returns",
     "Each operation returns within two minutes of virtual time",
     "the course, lab 2: a clerk keeps trying, and a free lock can be acquired",
-    "Look at the end of the trace for what repeats. If a client waits for a lock, find the last \
-     put of its key: does the client that made this put know that it holds the lock?",
+    "Look for a pattern at the end of the trace. If a client is waiting for a lock, find the last \
+     put to its key. Does the client that made that put know it holds the lock?",
 );
 
 /// An operation of a client of lab 2.

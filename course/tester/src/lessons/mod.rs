@@ -18,11 +18,11 @@ use std::ops::RangeInclusive;
 /// fields of its sender.
 const MESSAGE_MATCHES_STATE: CheckInfo = CheckInfo::external(
     "message-matches-state",
-    "A server has the term, the vote and the entries that its messages state",
+    "A server's messages agree with its own term, vote and entries",
     "Figure 2; §5.2",
-    "A message states something that `self.state` lacks. A candidate must increase `term` and vote \
-     for itself when it sends `RequestVote`. A server that grants a vote must set `voted_for` to \
-     the candidate. `Success` may name only an index that the log has.",
+    "A message does not agree with `self.state`. A candidate must increase `term` and vote for \
+     itself when it sends `RequestVote`. A server that grants a vote must set `voted_for` to the \
+     candidate. `Success` may only report an index that is in the log.",
 );
 
 /// Advice for a check in some parts. A part gets the advice of all its lessons, the last one first:

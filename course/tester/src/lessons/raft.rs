@@ -6,10 +6,10 @@ pub const LESSONS: &[Lesson] = &[
     lesson(
         "election-safety",
         "3A"..="3D",
-        "The candidate has probably miscounted. In `on_vote_reply`, count a reply only if \
-         `vote_granted` is true, its term is the current one, and the server is still a \
-         candidate. Count each voter once, and start from zero in each election. A majority is \
-         more than half of all servers, and `config.peers` lacks this one.",
+        "The candidate probably miscounted. In `on_vote_reply`, count a reply only if \
+         `vote_granted` is true, its term is the current one, and the server is still a candidate. \
+         Count each voter once, and start from zero in each election. A majority is more than half \
+         of all servers, and `config.peers` excludes this one.",
     )
     .property(
         "A term has at most one leader, and a majority has voted for it",
@@ -20,7 +20,7 @@ pub const LESSONS: &[Lesson] = &[
     lesson(
         "election-safety",
         "3C"..="3D",
-        "A vote counts only after `io.persist`, also that of a candidate for itself.",
+        "Even a candidate's vote for itself counts only after `io.persist`.",
     ),
     lesson(
         "vote-once",
@@ -40,12 +40,12 @@ pub const LESSONS: &[Lesson] = &[
     lesson(
         "monotonic",
         "3A"..="3D",
-        "If the term went back, the server has adopted that of a late message: `observe_term` \
-         must ignore earlier terms. If the vote changed, the server has cleared `voted_for` \
-         without a new term, perhaps when it became a follower.",
+        "If the term decreased, the server took it from a delayed message; `observe_term` must \
+         ignore earlier terms. If the vote changed, the server cleared `voted_for` within a term, \
+         perhaps when it became a follower.",
     )
     .property(
-        "The term of a server never decreases, and its vote never changes within a term",
+        "A server's term never decreases, and its vote never changes within a term",
     )
     .source(
         "Figure 2, state; §5.1, §5.2",
@@ -53,7 +53,7 @@ pub const LESSONS: &[Lesson] = &[
     lesson(
         "monotonic",
         "3C"..="3D",
-        "After a restart, `new` must keep all of `saved`, also `voted_for`.",
+        "After a restart, `new` must keep all of `saved`, including `voted_for`.",
     ),
     lesson(
         "monotonic",
@@ -61,28 +61,28 @@ pub const LESSONS: &[Lesson] = &[
         "Ignore a snapshot that is not ahead of what the server has.",
     )
     .property(
-        "The term and the snapshot of a server never go back, and its vote never changes within a \
+        "A server's term and snapshot never move backwards, and its vote never changes within a \
          term",
     ),
     lesson(
         "term-catch-up",
         "3A"..="3D",
-        "`observe_term` probably skips a role or a kind of message. Each request and each reply \
-         with a later term makes its receiver a follower of that term, even a leader.",
+        "`observe_term` probably skips a role or a kind of message. Any server, even a leader, \
+         must become a follower when it sees a later term in a request or a reply.",
     )
     .property(
-        "A server that handles a message of a later term adopts this term",
+        "A server that receives a message from a later term adopts that term",
     ),
     lesson(
         "persist-before-send",
         "3C"..="3D",
-        "A call of `io.persist` is missing, or comes after `io.send`. Call it after each change \
-         of `term`, `voted_for` or `log`, and before the message that depends on the change. \
+        "A call to `io.persist` is missing, or comes after `io.send`. Call it after each change to \
+         `term`, `voted_for` or `log`, and before the message that depends on the change. \
          Otherwise a crash can erase what the receiver has counted.",
     )
     .property(
-        "The term, the vote and the entries that a message states are durable before the server \
-         sends it",
+        "A server makes its term, vote and entries durable before sending a message that depends \
+         on them",
     )
     .source(
         "Figure 2: updated on stable storage before responding to RPCs",
@@ -95,9 +95,9 @@ pub const LESSONS: &[Lesson] = &[
     lesson(
         "disruptive-server",
         "3A"..="3D",
-        "The election timer has fired too early. Call `reset_election_timer` for each \
-         `AppendEntries` of the current leader, and when a leader steps down. The new deadline is \
-         at least `min_election_timeout` after `io.now()`.",
+        "The election timer fired too early. Call `reset_election_timer` for each `AppendEntries` \
+         from the current leader, and when a leader steps down. The new deadline is at least \
+         `min_election_timeout` after `io.now()`.",
     )
     .property(
         "A server that has heard from its leader within the shortest election timeout does not \
@@ -109,10 +109,10 @@ pub const LESSONS: &[Lesson] = &[
     lesson(
         "progress",
         "3A"..="3D",
-        "If no leader is elected, look at what repeats. Servers that campaign together need a new \
-         random timeout each time. If they refuse each other, a later term must clear \
-         `voted_for`. A candidate counts its own vote, and campaigns again after its timeout. A \
-         refused vote must not reset the timer.",
+        "If no leader is elected, look for a pattern. If servers campaign together, pick a new \
+         random timeout each time. If they refuse each other, check that a later term clears \
+         `voted_for`. A candidate must count its own vote and retry after a timeout. A refused \
+         vote must not reset the timer.",
     )
     .property(
         "While a majority of the servers is up and connected, they elect a leader",
@@ -123,10 +123,10 @@ pub const LESSONS: &[Lesson] = &[
     lesson(
         "progress",
         "3B"..="3D",
-        "If a leader commits nothing, check that it goes back after `Mismatch`, repeats lost \
-         entries and counts its own copy, and that each server calls `io.apply`. If it commits \
-         too late, `start` must send the entry at once. A server without peers gets no replies: \
-         look for a majority also when it starts an election, and in `start`.",
+        "If a leader commits nothing, check that it backs up after `Mismatch`, resends lost \
+         entries and counts its own copy, and that each server calls `io.apply`. If it commits too \
+         late, `start` must send the entry at once. A server without peers gets no replies, so \
+         also check for a majority when starting an election and in `start`.",
     )
     .property(
         "While a majority of the servers is up and connected, they elect a leader and commit new \
@@ -139,7 +139,7 @@ pub const LESSONS: &[Lesson] = &[
         "progress",
         "3D"..="3D",
         "A follower whose next entry is compacted needs `InstallSnapshot`, and the reply must \
-         move its next index.",
+         advance its next index.",
     ),
     lesson(
         "agreement",
@@ -157,9 +157,9 @@ pub const LESSONS: &[Lesson] = &[
     lesson(
         "agreement",
         "3B"..="3D",
-        "If a command is missing, check that the leader repeats lost entries, and that followers \
-         obey `leader_commit` also in heartbeats. A late reply must not lower the match index, \
-         and a `Mismatch` counts even if later requests are on their way.",
+        "If a command is missing, check that the leader resends lost entries, and that followers \
+         honour `leader_commit` even in heartbeats. A late reply must not lower the match index, \
+         and a `Mismatch` counts even if later requests are in flight.",
     )
     .property(
         "Connected servers agree on the term and on the committed commands. A minority elects no \
@@ -203,8 +203,8 @@ pub const LESSONS: &[Lesson] = &[
     lesson(
         "resources",
         "3A"..="3D",
-        "If there are too many messages, find the one that repeats. Probably each reply causes a \
-         new request, or `on_timeout` moves the deadline by less than `config.heartbeat`.",
+        "If there are too many messages, find the one that repeats. Each reply may be triggering a \
+         new request, or `on_timeout` may move the deadline by less than `config.heartbeat`.",
     )
     .property(
         "The number of messages stays in proportion to the time and the work",
@@ -253,9 +253,9 @@ pub const LESSONS: &[Lesson] = &[
     lesson(
         "log-well-formed",
         "3A"..="3D",
-        "A follower has probably appended after a conflicting entry, or appended an entry twice. \
-         Skip the entries that the log has, and call `truncate_from` at the first conflict. \
-         `start` gives an entry the current term, and followers keep that term.",
+        "A follower probably appended after a conflicting entry, or appended an entry twice. Skip \
+         entries already in the log, and call `truncate_from` at the first conflict. `start` gives \
+         an entry the current term, and followers keep that term.",
     ),
     lesson(
         "log-well-formed",
@@ -266,15 +266,15 @@ pub const LESSONS: &[Lesson] = &[
     lesson(
         "unique-entry",
         "3A"..="3D",
-        "Either `start` appends on a server that does not lead, or an entry has moved to another \
-         index. The first entry of `AppendEntries` belongs directly after `prev_log_index`, also \
-         if the message arrives twice.",
+        "Either `start` appends on a server that is not the leader, or an entry has moved to \
+         another index. The first entry of `AppendEntries` belongs directly after \
+         `prev_log_index`, even if the message arrives twice.",
     ),
     lesson(
         "leader-append-only",
         "3A"..="3D",
-        "The leader has obeyed another leader. `on_append_entries` must answer an earlier term \
-         with `StaleTerm` before it touches the log, and a later term ends the leadership first.",
+        "The leader followed another leader. `on_append_entries` must answer an earlier term with \
+         `StaleTerm` before it touches the log, and step down first if the term is later.",
     ),
     lesson(
         "leader-append-only",
@@ -284,9 +284,9 @@ pub const LESSONS: &[Lesson] = &[
     lesson(
         "acked-entry-retained",
         "3A"..="3D",
-        "The follower probably calls `truncate_from` without a conflict. A late or repeated \
-         `AppendEntries` lacks the entries that the leader has sent since. Compare the terms \
-         entry by entry, and truncate only where they differ.",
+        "The follower probably calls `truncate_from` without a conflict. A delayed or duplicate \
+         `AppendEntries` lacks the entries that the leader has sent since. Compare the terms entry \
+         by entry, and truncate only where they differ.",
     ),
     lesson(
         "commit-quorum",
@@ -306,22 +306,22 @@ pub const LESSONS: &[Lesson] = &[
     lesson(
         "commit-quorum",
         "3C"..="3D",
-        "If the entry has an earlier term than the leader, its copies prove nothing. Otherwise, \
-         the leader's own copy counts only after `io.persist` in `start`.",
+        "If the entry is from an earlier term, counting its copies does not make it safe. \
+         Otherwise, note that the leader's own copy counts only after `io.persist` in `start`.",
     ),
     lesson(
         "committed-immutable",
         "3A"..="3D",
-        "A follower has probably committed an entry of an old leader. `append` must compare \
-         `prev_log_term`, and not only the length of the log. It must replace conflicting \
-         entries, and commit at most up to the last entry of this request.",
+        "A follower probably committed an entry from an old leader. `append` must compare \
+         `prev_log_term`, not just the length of the log. It must replace conflicting entries, and \
+         commit at most up to the last entry of this request.",
     ),
     lesson(
         "leader-completeness",
         "3A"..="3D",
-        "A voter has accepted a candidate whose log is less up-to-date than its own. In \
+        "A voter accepted a candidate whose log is less up-to-date than its own. In \
          `on_request_vote`, compare `last_log_term` first, and `last_log_index` only if the terms \
-         are equal. Check also what the candidate puts into these fields.",
+         are equal. Also check what the candidate puts into these fields.",
     ),
     lesson(
         "apply-order",
@@ -368,8 +368,8 @@ pub const LESSONS: &[Lesson] = &[
     lesson(
         "recovery",
         "3C"..="3D",
-        "`new` must continue with all of `saved`, and `io.persist` must always get this same \
-         state.",
+        "`new` must restore all of `saved`, and you must always pass that same state to \
+         `io.persist`.",
     )
     .property(
         "After a crash, a server restarts with the state that it has saved",

@@ -6,42 +6,42 @@ pub const LESSONS: &[Lesson] = &[
     lesson(
         "panic",
         "2"..="5D",
-        "Read the line that the message names, and then the last events of this node. Usually an \
-         `unwrap` or an index assumes something that a lost, late or repeated message makes \
-         false.",
+        "Look at the line given in the message, then at this node's last events. Usually an \
+         `unwrap` or an index relies on an assumption that a lost, delayed or duplicate message \
+         breaks.",
     )
     .property("Your code does not panic")
     .source("the assertions of your code, and of the types that it uses"),
     lesson(
         "budget-exceeded",
         "2"..="5D",
-        "Look at the end of the trace for what repeats. Probably a retry has no pause, a timeout \
-         is far too short, or each reply causes a new request.",
+        "Look for a repeating pattern at the end of the trace. Likely causes are retrying without \
+         a pause, a very short timeout, or a new request for every reply.",
     )
     .source("the limits of the tester"),
     lesson(
         "checker-inconclusive",
         "2"..="5D",
-        "Too many puts have ended with `Maybe`, so the tester cannot find their order. Return \
-         `Maybe` only if a retransmission was refused.",
+        "Too many puts returned `Maybe`, so the tester cannot find their order. Return `Maybe` \
+         only if a retransmission was refused.",
     )
     .source("the tester: a run without a verdict does not count as passed"),
     lesson(
         "linearizability",
         "2"..="2",
         "Check `VersionedMap` first: a put succeeds only with the current version of the key, or \
-         with version 0 if the key is missing, and adds one. Compare and write without an \
-         `.await` between them. Then check the clerk: a refused retransmission is `Maybe`, \
-         because the first attempt may have succeeded. A clerk never gives up, and a key with an \
-         empty value exists.",
+         with version 0 if the key is missing, and increments the version. Compare and write \
+         without an `.await` between them. Then check the clerk: a refused retransmission is \
+         `Maybe`, because the first attempt may have succeeded. A clerk never gives up, and a key \
+         with an empty value exists.",
     )
     .source("Herlihy and Wing, Linearizability"),
     lesson(
         "linearizability",
         "4A"..="4C",
-        "If a get returns an old value, a server has probably answered from its own state: a get \
-         needs `submit` too. If a refused put has an effect, the clerk owes a `Maybe`: an attempt \
-         can succeed despite a timeout or `WrongLeader`.",
+        "If a get returns an old value, a server probably answered from its own state, but gets \
+         must go through `submit` too. If a refused put took effect, the clerk should have \
+         returned `Maybe`, since an attempt can succeed despite a timeout or `WrongLeader`.",
     ),
     lesson(
         "linearizability",
@@ -52,32 +52,31 @@ pub const LESSONS: &[Lesson] = &[
     lesson(
         "linearizability",
         "5A"..="5C",
-        "A move has probably lost a write. A group must decide in `do_op`, not in the handler, \
-         whether it serves the shard, and must refuse a frozen one. A late or repeated \
-         `install_shard` must change nothing: compare its `num` with the last one for this shard, \
-         and keep these numbers in snapshots.",
+        "A move probably lost a write. A group must decide in `do_op`, not in the handler, whether \
+         it serves the shard, and must refuse a frozen one. A delayed or duplicate `install_shard` \
+         must change nothing: compare its `num` with the last one for this shard, and keep these \
+         numbers in snapshots.",
     ),
     lesson(
         "linearizability",
         "5D"..="5D",
-        "If a read is old, two leases have overlapped. A leader counts `LEASE` from before it \
-         submits the renewal, and then stops reading. A new leader waits for the old lease, with \
-         a margin for the slowest and the fastest clock. If only a `range` is wrong, check \
-         `prefix`, `after` and `limit`: a key can equal the prefix. Puts wait for the old lease \
-         too.",
+        "If a read is stale, two leases overlapped. A leader counts `LEASE` from before it submits \
+         the renewal, and then stops reading. A new leader waits for the old lease, with a margin \
+         for the slowest and the fastest clock. If only a `range` is wrong, check `prefix`, \
+         `after` and `limit`: a key can equal the prefix. Puts wait for the old lease too.",
     ),
     lesson(
         "error-justified",
         "2"..="5D",
         "The clerk probably confuses its attempts. If the first attempt is refused, return \
-         `Version`. If a later one is, return `Maybe`, because an earlier attempt may have \
-         changed the version. `NoKey` passes unchanged, and silence is no reason to return.",
+         `Version`. If a later one is, return `Maybe`, because an earlier attempt may have changed \
+         the version. Return `NoKey` unchanged, and keep retrying if there is no reply.",
     ),
     lesson(
         "error-justified",
         "4A"..="5D",
         "An attempt that ends with `WrongLeader` can still take effect. Only `do_op` may refuse a \
-         put: the state that a handler sees can be old.",
+         put, because a handler may see stale state.",
     ),
     lesson(
         "error-justified",
@@ -88,17 +87,17 @@ pub const LESSONS: &[Lesson] = &[
     lesson(
         "operation-returns",
         "2"..="2",
-        "If `acquire` waits, find the last put of its key. After `Maybe`, the client may hold the \
-         lock without knowing it: get the key, and compare the value with its id. Each lock needs \
-         the key of its own name, and `release` must free it despite losses. If a get or put \
-         waits, the clerk must call again after each timeout.",
+        "If `acquire` is stuck, find the last put to its key. After `Maybe`, the client may hold \
+         the lock without knowing it: get the key, and compare the value with its id. Each lock \
+         must use its name as its key, and `release` must free it even if messages are lost. If a \
+         get or put is stuck, the clerk must retry after each timeout.",
     ),
     lesson(
         "message-count",
         "2"..="2",
-        "The clerk probably sends a get with each put, or repeats a call before the reply can \
-         arrive. Call again only after `env.call` returns `None`, with a timeout that is longer \
-         than a round trip.",
+        "The clerk probably sends a get with each put, or retries before the reply can arrive. \
+         Retry only after `env.call` returns `None`, with a timeout that is longer than a round \
+         trip.",
     )
     .property("Without losses, an operation costs one request and one reply")
     .source("the limits of this test"),
@@ -118,8 +117,8 @@ pub const LESSONS: &[Lesson] = &[
     lesson(
         "agreement",
         "4A"..="5D",
-        "Each server must read `link.applies` all the time, and pass each command to `do_op`: \
-         also a follower, and also if no call of `submit` waits for the command.",
+        "Every server, including followers, must keep reading `link.applies` and pass each command \
+         to `do_op`, even if no `submit` call is waiting for it.",
     )
     .property(
         "Each connected server executes the committed operations, and a minority executes no new \
@@ -137,22 +136,22 @@ pub const LESSONS: &[Lesson] = &[
         "one-owner",
         "5A"..="5C",
         "Follow this shard through the trace. `change_config_to` calls `freeze_shard`, \
-         `install_shard` and `delete_shard` in this order, and publishes the configuration last. \
-         A snapshot must keep which shards the group serves.",
+         `install_shard` and `delete_shard` in this order, and publishes the configuration last. A \
+         snapshot must record which shards the group serves.",
     )
     .source("the course, lab 5: freeze, install, delete"),
     lesson(
         "one-owner",
         "5B"..="5C",
-        "A controller stores the next configuration before any move, and repeats each step until \
-         the group answers. `init_controller` repeats all moves, so a repeated `freeze_shard` \
-         must return the keys again.",
+        "A controller stores the next configuration before any move, and retries each step until \
+         the group answers. `init_controller` repeats all moves, so a repeated `freeze_shard` must \
+         return the keys again.",
     ),
     lesson(
         "one-owner",
         "5C"..="5C",
-        "Only the controller whose put of the next configuration has won may move shards: after \
-         `Maybe`, read the key. A group must ignore a request whose `num` is older than its own \
+        "A controller may move shards only if its put of the next configuration succeeded, so read \
+         the key after `Maybe`. A group must ignore a request whose `num` is older than its own \
          for this shard.",
     ),
     lesson(
@@ -164,8 +163,8 @@ pub const LESSONS: &[Lesson] = &[
     lesson(
         "config-sequence",
         "5C"..="5C",
-        "A late controller has probably replaced a newer configuration. Compare the numbers, and \
-         put with the version from the same get.",
+        "A slow controller probably overwrote a newer configuration. Compare the numbers, and put \
+         with the version from the same get.",
     ),
     lesson(
         "disk-size",
@@ -177,14 +176,14 @@ pub const LESSONS: &[Lesson] = &[
     lesson(
         "disk-size",
         "4C"..="5D",
-        "After each command, each server compares `log_bytes()` with `max_log_bytes`, and calls \
-         `link.raft.snapshot`: also a follower. If the snapshot is too large, it keeps more than \
-         the current state.",
+        "After each command, every server (followers too) must compare `log_bytes()` with \
+         `max_log_bytes` and call `link.raft.snapshot` if needed. An oversized snapshot holds more \
+         than the current state.",
     ),
     lesson(
         "disk-size",
         "5A"..="5C",
-        "`delete_shard` must remove the keys of the shard, and not only mark it. The controller \
-         must repeat each step that ends with `Unknown`, however long that takes.",
+        "`delete_shard` must remove the shard's keys, not just mark it as deleted. The controller \
+         must retry each step that returns `Unknown`, however long that takes.",
     ),
 ];

@@ -27,7 +27,8 @@ pub const ONE_OWNER: CheckInfo = CheckInfo::external(
      configuration names serves it",
     "the course, parts 5A to 5C: freeze, install, delete",
     "Follow this shard through the trace: each freeze, install and delete, with its number. Look \
-     for a step that is missing, that comes too early, or that a group obeys although it is late.",
+     for a step that is missing, that comes too early, or that a group accepts even though it is \
+     stale.",
 );
 
 /// The pause before a group that has not answered is asked again.

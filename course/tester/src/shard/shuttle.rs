@@ -20,8 +20,8 @@ pub const STEP_EFFECT: CheckInfo = CheckInfo::external(
      freeze. A repeated step changes nothing",
     "the course, part 5A: the states of a shard",
     "A retry or a slow network can deliver a step again, even after later moves. Keep the number \
-     of the latest move of each shard, also after a delete and in the snapshot. Obey a freeze or \
-     an install only with a greater number, and a delete only with the same number. A frozen shard \
+     of each shard's latest move, even after a delete and in the snapshot. Accept a freeze or an \
+     install only with a greater number, and a delete only with the same number. A frozen shard \
      refuses gets and puts, but returns its content to a repeated freeze.",
 );
 

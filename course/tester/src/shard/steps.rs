@@ -11,7 +11,7 @@ pub const MOVE_ORDER: CheckInfo = CheckInfo::external(
     "the course, part 5A: freeze, install, delete, publish",
     "Until the install, the frozen copy is the only one on a disk. Check the order of the steps in \
      your controller, and that each step has the number of the new configuration. After `Unknown`, \
-     repeat a step: do not go on to the next one.",
+     retry the step instead of moving on.",
 );
 
 pub const INTENT_STORED: CheckInfo = CheckInfo::external(

@@ -24,8 +24,8 @@ pub const RANGE_ATOMIC: CheckInfo = CheckInfo::external(
     "A range query reads all its keys at one instant: if it shows a put, it shows each put that \
      had completed before this put began",
     "Herlihy and Wing, Linearizability (1990); the course, part 5D",
-    "Each entry of the result may be fresh enough, and still the entries never existed together. \
-     Read the whole range in one step of one server, with no `await` between two keys.",
+    "Even if each entry in the result is recent enough, the entries may never have existed at the \
+     same time. Read the whole range in one step on one server, with no `await` between keys.",
 );
 
 type KeyVersions = BTreeMap<String, Version>;

@@ -20,26 +20,27 @@ struct RulesArgs {
     /// Grade this part, such as 3B, or this lab, such as 3. Can be repeated [default: all parts].
     #[arg(long, value_name = "PART", value_delimiter = ',')]
     part: Vec<String>,
-    /// Derive the seeds from this file, which students must not see. At least 16 bytes.
+    /// Derive the seeds from this file, which must be at least 16 bytes long and kept secret from
+    /// students.
     #[arg(long, value_name = "FILE")]
     secret: PathBuf,
     /// Run each test with this many seeds.
     #[arg(long, value_name = "N", default_value_t = 50)]
     #[arg(value_parser = value_parser!(u32).range(1..))]
     seeds: u32,
-    /// Count a run as hung when it has computed or been blocked for this many seconds.
+    /// Treat a run as hung once it has been computing or blocked for this many seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 5)]
     #[arg(value_parser = value_parser!(u64).range(1..=3_600))]
     hang_after: u64,
     /// Take the tester and the libraries from this checkout of shardlab [default: $SHARDLAB_KIT, or
-    /// the sources that this program carries].
+    /// the sources bundled with this program].
     #[arg(long, value_name = "DIR")]
     kit: Option<PathBuf>,
 }
 
 #[derive(Args)]
 pub struct GradeArgs {
-    /// Grade this directory. Its files are in solution/src, in src, or in the directory itself.
+    /// Directory to grade. The source files can be in solution/src, src or the directory itself.
     #[arg(required_unless_present = "class", conflicts_with = "class")]
     submission: Option<PathBuf>,
     /// Grade each subdirectory of this directory.
@@ -50,26 +51,26 @@ pub struct GradeArgs {
     /// Write the grade in this format.
     #[arg(long, value_enum, default_value = "text")]
     format: FormatName,
-    /// Write the grade to this file, again after each test [default: standard output]. With
-    /// --class: to this directory.
+    /// Write the grade to this file, updating it after each test. With --class, give a directory
+    /// instead [default: standard output].
     #[arg(long, value_name = "PATH")]
     out: Option<PathBuf>,
-    /// Write the plan and the page of each shown failure to this directory.
+    /// Save the plan and HTML page for each reported failure in this directory.
     #[arg(long, value_name = "DIR")]
     pages: Option<PathBuf>,
-    /// Grade this many submissions or parts at a time [default: the number of cores]. Grades do not
-    /// depend on the number.
+    /// Number of submissions or parts to grade in parallel. This does not affect the grades
+    /// [default: the number of cores].
     #[arg(long, value_name = "N")]
     jobs: Option<NonZeroUsize>,
-    /// Stop grading a submission after this time, such as 90s or 9m. The parts share the time, and
-    /// unfinished tests earn nothing [default: no deadline].
+    /// Time limit for grading all parts of one submission, such as 90s or 9m. Tests that do not
+    /// finish in time earn no points [default: no deadline].
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     deadline: Option<Duration>,
-    /// Keep all processes together within this many MiB, with fewer jobs if needed [default: 2 GiB
-    /// for each job, and 6 GiB while it compiles].
+    /// Total memory limit in MiB. The grader runs fewer jobs if necessary to stay within it
+    /// [default: 2 GiB per job, or 6 GiB while compiling].
     #[arg(long, value_name = "MIB", value_parser = parse_memory)]
     memory: Option<u64>,
-    /// Show no progress.
+    /// Do not show progress.
     #[arg(long, short)]
     quiet: bool,
 }
@@ -91,10 +92,10 @@ pub struct GradescopeArgs {
     /// Write the zip to this file. It contains the secret and the reference solution.
     #[arg(long, value_name = "FILE", default_value = "autograder.zip")]
     out: PathBuf,
-    /// Finish within this timeout of the assignment in Gradescope.
+    /// The assignment's timeout in Gradescope, which the autograder will stay within.
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = parse_time)]
     timeout: Duration,
-    /// Stay within this memory of the assignment in Gradescope, in MiB.
+    /// The assignment's memory limit in Gradescope, in MiB.
     #[arg(long, value_name = "MIB", default_value_t = 768, value_parser = parse_memory)]
     memory: u64,
 }

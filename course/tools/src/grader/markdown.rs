@@ -32,7 +32,7 @@ pub fn render(grade: &Grade) -> String {
     if left_out > 0 {
         let _ = writeln!(
             page,
-            "\nThis page has no room for the feedback on {left_out} of the tests. To see such a \
+            "\nThis page is too long to include feedback on {left_out} of the tests. To see such a \
              test fail: `cargo run -- run TEST --seeds 1000`"
         );
     }

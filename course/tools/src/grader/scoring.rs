@@ -164,7 +164,9 @@ impl TestUnderGrading<'_> {
                 "Exited: the code ended the process before the run's verdict.".into()
             }
             WorkerLoss::OutOfTime => {
-                format!("{UNFINISHED}: the time ran out after {runs} of {} runs.", self.rules.seeds)
+                let seeds = self.rules.seeds;
+                let unit = if seeds == 1 { "run" } else { "runs" };
+                format!("{UNFINISHED}: the time ran out after {runs} of {seeds} {unit}.")
             }
         }
     }

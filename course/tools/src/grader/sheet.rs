@@ -85,8 +85,8 @@ impl<'a> GradeSheet<'a> {
         grade.notes.pop();
         if let Err(why) = outcome {
             grade.notes.push(printable(&format!(
-                "This result is partial, because the grader has failed. That is no verdict on the \
-                 submission: tell your teacher.\nerror: {why}"
+                "This result is partial, because the grader failed. This is not a verdict on your \
+                 submission, so tell your teacher.\nerror: {why}"
             )));
             // The first error is the one to report.
             let _ = self.observer.on_change(&mut grade);

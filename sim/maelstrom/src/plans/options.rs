@@ -19,7 +19,8 @@ const WAIT_SECONDS: u64 = 20;
 #[derive(Clone, clap::Args)]
 #[group(skip)]
 pub struct RunShape {
-    /// Start this many servers. A list such as n1,n2 stands for its length [default: 3].
+    /// Number of servers to start. If you pass a list such as n1,n2, only its length is used
+    /// [default: 3].
     #[arg(long, value_parser = node_number)]
     nodes: Option<u32>,
     /// Start this many servers, with Maelstrom's defaults: --first-node n0 --concurrency 1n
@@ -30,18 +31,18 @@ pub struct RunShape {
     /// Give the first server this name [default: n1].
     #[arg(long, value_name = "NAME")]
     first_node: Option<FirstNode>,
-    /// Keep up the load and the faults of a run for this many seconds.
+    /// Run the workload and inject faults for this many seconds per run.
     #[arg(long, visible_alias = "time-limit", value_name = "SECONDS", default_value_t = 10)]
     #[arg(value_parser = value_parser!(u64).range(1..=600))]
     pub time: u64,
-    /// Wait this many seconds for `init_ok`, and for a success before and after the faults
-    /// [default: 20].
+    /// Wait this many seconds for `init_ok`, and for an operation to succeed before and after the
+    /// faults [default: 20].
     #[arg(long, value_name = "SECONDS", value_parser = value_parser!(u64).range(1..=600))]
     wait: Option<u64>,
     /// Start this many clients. 2n means two for each server [default: 3n].
     #[arg(long, value_name = "N", value_parser = concurrency)]
     concurrency: Option<(u16, bool)>,
-    /// Begin about this many operations in a second [default: 20 for each client].
+    /// Start about this many operations per second [default: 20 per client].
     #[arg(long, value_name = "N", value_parser = rate)]
     rate: Option<f64>,
     /// Delay the messages between servers and services by this many milliseconds [default: all
@@ -52,28 +53,28 @@ pub struct RunShape {
     #[arg(long, value_name = "TYPE", requires = "latency")]
     #[arg(value_parser = ["constant", "uniform", "exponential"])]
     latency_dist: Option<String>,
-    /// Inject these faults: `run` has a scenario for each, and `hunt` mixes them.
+    /// Faults to inject. `run` tests each in a separate scenario, while `hunt` mixes them.
     #[arg(long, value_name = "FAULTS", value_delimiter = ',')]
     pub nemesis: Vec<NemesisKind>,
-    /// Let a partition of --nemesis last about this many seconds [default: 10].
+    /// Approximate length of each --nemesis partition, in seconds [default: 10].
     #[arg(long, value_name = "SECONDS", requires = "nemesis", value_parser = positive)]
     pub nemesis_interval: Option<f64>,
-    /// Require that this share of the operations succeeds: `total`, or 0 to 1.
+    /// Fraction of operations that must succeed, either `total` or a number from 0 to 1.
     #[arg(long, value_name = "SHARE", value_parser = share)]
     pub availability: Option<u32>,
-    /// Suggest these neighbors to the nodes of `broadcast` [default: grid].
+    /// Network topology to suggest to nodes in the `broadcast` workload [default: grid].
     #[arg(long, value_name = "NAME")]
     topology: Option<BroadcastTopology>,
-    /// Check transactions for these models [default: strict-serializable].
+    /// Check transactions against these consistency models [default: strict-serializable].
     #[arg(long, value_name = "MODELS", value_delimiter = ',')]
     consistency_models: Vec<ConsistencyModel>,
-    /// Use this many keys at a time, in transactions and `kafka` [default: 10].
+    /// Number of keys in use at a time in the transaction and `kafka` workloads [default: 10].
     #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..=1_000))]
     pub key_count: Option<u64>,
-    /// Replace such a key after this many writes [default: 16].
+    /// Switch to a fresh key after this many writes (see --key-count) [default: 16].
     #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..))]
     pub max_writes_per_key: Option<u64>,
-    /// Give a transaction up to this many steps [default: 4].
+    /// Maximum number of operations in a transaction [default: 4].
     #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..=32))]
     pub max_txn_length: Option<u64>,
 }

@@ -23,19 +23,19 @@ const SHORTEST_DELAY: SimDuration = SimDuration::micros(100);
 pub enum NodeScenario {
     /// Deliver every message
     NoFaults,
-    /// Cut a minority of the servers off, again and again
+    /// Repeatedly cut off a minority of the servers
     Partitions,
-    /// Split the servers for longer than a client waits, as Maelstrom does
+    /// Partition the servers for longer than the client timeout, as Maelstrom does
     LongPartitions,
     /// Lose one message in twenty, and delay the others by up to 25 ms
     Lossy,
-    /// Stop a minority of the servers, and continue them later
+    /// Pause a minority of the servers, and resume them later
     Pauses,
-    /// Kill a minority of the servers, and start them again without their memory
+    /// Kill and restart a minority of the servers, losing their in-memory state
     Kills,
     /// Cut the power of some or all modules, which loses or tears their unsynced writes
     PowerFailures,
-    /// Mix the faults of --nemesis, or else partitions, loss and pauses
+    /// Mix the faults given by --nemesis (by default partitions, message loss and pauses)
     Swarm,
 }
 

@@ -56,7 +56,7 @@ differences! {
         leader",
     /// Requests wait in a queue, for example while the server writes to its disk.
     QueuedRequests => "A request counts for terms and timers once the server has answered it. \
-        Nothing shows when a reply is handled, so only progress demands that its term is adopted",
+        Nothing shows when a reply is handled, so only progress requires that its term is adopted",
     /// A server that refuses a vote does not enter the term of the candidate.
     RefusalKeepsTerm => "A server enters the term of each request, unless it refuses its vote",
     /// Without check quorum, a server grants pre-votes although it has a leader.
@@ -89,7 +89,7 @@ differences! {
         leader announces a transfer",
     /// A leader never gives up a transfer. It stops its heartbeats, so that an election follows.
     TransferIsFinal => "A leader that has begun a transfer appends no further entry in its term. \
-        Only progress demands that an election follows",
+        Only progress requires that an election follows",
     /// A leader adopts a commit index of an earlier term, for example from a late request.
     LeaderAdoptsCommit => "A leader commits up to an entry of an earlier term only if that entry \
         is committed, or if a quorum has it and each log that ends in a later term has it",

@@ -44,11 +44,10 @@ pub const RUNNER_CHECKS: &[CheckInfo] = &[
         id: "message-count",
         property: "The servers send no more messages and bytes than the work requires",
         source: "the course's tests of RPC counts and bytes; the efficiency scenarios",
-        lesson: "Sending every entry again and again hides bugs and does not scale. Check what \
-                 triggers a message, and whether entries are sent again before the follower can \
-                 answer. \
-                 If the term has changed, check whether a stale message has deposed the leader, \
-                 or whether heartbeats were late.",
+        lesson: "Resending every entry hides bugs and does not scale. Check what triggers a \
+                 message, and whether entries are sent again before the follower can answer. If \
+                 the term has changed, check whether a stale message has deposed the leader, or \
+                 whether heartbeats were late.",
         watches: &[],
         when: When::After,
         needs: Needs::Nothing,
@@ -90,11 +89,11 @@ pub const RUNNER_CHECKS: &[CheckInfo] = &[
     },
     CheckInfo {
         id: "protocol",
-        property: "A command of Redis or memcached becomes the transactions that it stands for, \
-                   and its reply states their results. A pipeline keeps its order, `EXEC` has the \
-                   guards of its `WATCH`, and the pages of a `SCAN` leave no gap",
+        property: "A Redis or memcached command is translated into the right transactions, and its \
+                   reply reflects their results. Pipelines run in order, `EXEC` checks the keys \
+                   given to `WATCH`, and `SCAN` leaves no gaps between pages",
         source: "the specifications of both protocols",
-        lesson: "The other checks see only transactions. A connection that sends another \
+        lesson: "The other checks see only transactions. A connection that sends the wrong \
                  transaction, or misreports a result, breaks their guarantees for its client.",
         watches: &[],
         when: When::After,
@@ -114,8 +113,8 @@ pub const RUNNER_CHECKS: &[CheckInfo] = &[
     },
     CheckInfo {
         id: "read-age",
-        property: "A stale read states no lower age than the messages to its server justify. The \
-                   age is in the range that the plan expects",
+        property: "A stale read never claims to be fresher than its server can know, and its age \
+                   is in the range that the plan expects",
         source: "this program: what a stale read promises",
         lesson: "A client uses the age to decide whether it can trust the value. A heartbeat \
                  proves that the state is current only after the server has applied the commit \
@@ -170,7 +169,7 @@ pub const RUNNER_CHECKS: &[CheckInfo] = &[
                    group has installed the shard",
         source: "the course, part 4B, challenge 1",
         lesson: "Shards keep moving, so old copies add up. The new owner must tell the old owner \
-                 that it has installed the shard, and must repeat this message until the old owner \
+                 that it has installed the shard, and must resend this message until the old owner \
                  confirms it, even after a crash.",
         watches: &[],
         when: When::After,
@@ -190,10 +189,10 @@ pub const RUNNER_CHECKS: &[CheckInfo] = &[
     },
     CheckInfo {
         id: "checker-inconclusive",
-        property: "The checker of histories reaches a verdict for every history",
+        property: "The history checker reaches a verdict for every history",
         source: "the runner: a history without a verdict does not count as passed",
-        lesson: "This says nothing about the system. If many concurrent operations have an \
-                 unknown outcome, give clients longer deadlines, or use fewer clients.",
+        lesson: "This does not mean that the system is wrong. If many concurrent operations have \
+                 an unknown outcome, give clients longer deadlines, or use fewer clients.",
         watches: &[],
         when: When::After,
         needs: Needs::Nothing,
@@ -222,8 +221,8 @@ pub const RUNNER_CHECKS: &[CheckInfo] = &[
         id: "budget-exceeded",
         property: "A run ends within its budget of events, bytes and virtual time",
         source: "the limits of the runner",
-        lesson: "Look at the end of the trace for what repeats: a storm of retries, or a loop \
-                 without progress.",
+        lesson: "Look for a repeating pattern at the end of the trace, such as a retry storm or a \
+                 stuck loop.",
         watches: &[],
         when: When::After,
         needs: Needs::Nothing,
@@ -233,15 +232,15 @@ pub const RUNNER_CHECKS: &[CheckInfo] = &[
         property: "A server starts from any state that a crash can leave on its disk",
         source: "Figure 2, persistent state",
         lesson: "A power failure can leave a torn write at the end of a file. Truncate a torn \
-                 tail, and refuse to start only if earlier data is damaged.",
+                 tail, and refuse to start only if earlier data is corrupt.",
         watches: &[],
         when: When::After,
         needs: Needs::Nothing,
     },
     CheckInfo::external(
         "room-kept",
-        "A server that can see how full its disk is never stops for lack of room. It still serves \
-         reads and deletes, and accepts writes again when they have made room",
+        "A server that can monitor its disk usage never stops because it is out of space. It keeps \
+         serving reads and deletes, and accepts writes again once space is freed",
         "this program",
         "Add up what the server still had to write when it accepted the last command: its log, its \
          next checkpoint beside the old one, and any snapshot or shard that it was receiving.",
@@ -251,14 +250,15 @@ pub const RUNNER_CHECKS: &[CheckInfo] = &[
         "After a quiet period, the queues of a server are empty, and it has only one file of each \
          kind",
         "this program",
-        "Whatever a server adds for a request, a transfer or a checkpoint, it must also remove if \
-         that fails, times out or is overtaken. Find the end that skips the removal.",
+        "Anything that a server allocates for a request, transfer or checkpoint must be released \
+         even if the operation fails, times out or is superseded. Find the code path that skips \
+         the cleanup.",
     ),
     CheckInfo::external(
         "healthy-disk",
-        "On a healthy disk, a server neither stops nor finds its files damaged",
+        "On a healthy disk, a server neither stops nor finds its files corrupt",
         "this program",
-        "A repair hides a mistake in the storage, until it strikes all replicas at once. Look for \
-         a write over data that is still in use, or for a missing sync before the last crash.",
+        "Automatic repair can hide a storage bug until it hits all replicas at once. Look for a \
+         write that overwrites live data, or for a missing sync before the last crash.",
     ),
 ];

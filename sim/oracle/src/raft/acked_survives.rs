@@ -8,9 +8,9 @@ pub(super) static INFO: CheckInfo = CheckInfo {
     property: "A command that was acknowledged as committed is in the committed log, at the index \
                that the client received",
     source: "§5.3: the leader returns the result after the entry is committed and applied; §8",
-    lesson: "An index does not identify a command: after a change of leader, another command may \
-             be committed at that index. Before you acknowledge, check what was applied at the \
-             index, and in which term.",
+    lesson: "An index does not identify a command: after a leader change, another command may be \
+             committed at that index. Before you acknowledge, check what was applied at the index, \
+             and in which term.",
     watches: &[FactKind::Acked],
     when: When::Before,
     needs: Needs::Nothing,

@@ -9,8 +9,8 @@ pub(super) static INFO: CheckInfo = CheckInfo {
     property: "State Machine Safety: if a server has applied a log entry at a given index, no \
                other server will ever apply a different log entry for the same index",
     source: "Figure 3, §5.4.3",
-    lesson: "This is the guarantee that Raft exists for; all other rules serve it. Find the server \
-             that committed the wrong entry, and ask how it learned its commit index.",
+    lesson: "This is Raft's central guarantee, which all its other rules protect. Find the server \
+             that committed the wrong entry, and check where its commit index came from.",
     watches: &[FactKind::CommittedEvent, FactKind::Applied],
     when: When::Before,
     needs: Needs::Nothing,

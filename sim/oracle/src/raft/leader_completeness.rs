@@ -9,9 +9,8 @@ pub(super) static INFO: CheckInfo = CheckInfo {
     property: "Leader Completeness: if a log entry is committed in a given term, it will be \
                present in the logs of the leaders for all higher-numbered terms",
     source: "Figure 3, §5.4.1, §5.4.3",
-    lesson: "The vote protects committed entries: a server must refuse a candidate whose log is \
-             less up-to-date than its own. Check how the voters compared the last terms and \
-             indexes.",
+    lesson: "Voting protects committed entries: a server must refuse a candidate whose log is less \
+             up-to-date than its own. Check how the voters compared the last terms and indexes.",
     watches: &[FactKind::RoleEvent],
     when: When::After,
     needs: Needs::Events,

@@ -25,7 +25,7 @@ pub(crate) static IN_USE: CheckInfo = CheckInfo::external(
     "If a server reports the configuration that it uses, this is the one that its log and its \
      snapshot determine",
     "§6; thesis 4.1",
-    "A server with other voters counts other quorums. Update the configuration whenever the log \
+    "The wrong set of voters gives the wrong quorums. Update the configuration whenever the log \
      changes: after an append, a truncation, a snapshot from the leader, and a restart.",
 );
 

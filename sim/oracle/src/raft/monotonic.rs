@@ -11,9 +11,9 @@ pub(super) static INFO: CheckInfo = CheckInfo {
                While it leads, its match indexes never decrease. On its disk, the term and the \
                snapshot index never decrease, and the vote never changes within a term",
     source: "Figure 2: currentTerm, commitIndex and matchIndex increase monotonically",
-    lesson: "Find what has lowered the value. A delayed message carries old values, so take the \
-             maximum of the old and the new one. After a refusal, check that its reason is \
-             true.",
+    lesson: "Find what lowered the value. A delayed message carries old values, so take the \
+             maximum of the old and new values. If a request was refused, check that the reason is \
+             valid.",
     watches: &[
         FactKind::TermEvent,
         FactKind::CommittedEvent,

@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 pub(crate) static INFO: CheckInfo = CheckInfo {
     id: "recovery",
     property: "After a crash, a server restarts with exactly the state on its disk, and that state \
-               includes everything that was durable. If durable data is damaged, the server \
-               repairs it or refuses to start, unless the damage looks like a torn write",
+               includes everything that was durable. If durable data is corrupt, the server \
+               repairs it or refuses to start, unless the corruption looks like a torn write",
     source: "Figure 2, persistent state; thesis 3.8",
     lesson: "A crash can occur between any two writes. Every state that it leaves must be \
              readable, and must not look like an empty disk: a server that forgets its vote can \

@@ -6,8 +6,8 @@ use sim_model::checks::{CheckInfo, FactKind, Needs, When};
 
 pub(super) static INFO: CheckInfo = CheckInfo {
     id: "retry-storm",
-    property: "A leader does not append a client's operation again and again while earlier copies \
-               still wait to be committed",
+    property: "A leader does not keep appending a client's operation while earlier copies are \
+               waiting to be committed",
     source: "§8: clients retry commands; a retry is not new work",
     lesson: "The slower the cluster, the more its clients retry. If each retry becomes a log \
              entry, the cluster gets slower still and does not recover. Let a retry wait for the \

@@ -12,7 +12,7 @@ pub(super) static INFO: CheckInfo = CheckInfo {
     source: "§7: lastIncludedIndex is the index of the last entry that the snapshot replaces",
     lesson: "Raft knows the index and the service knows the state, and the code passes them on \
              separately. Take both at the same moment, and keep them together until they are on \
-             disk. If a disk was damaged before, check also that all that is read is verified.",
+             disk. If a disk was corrupted earlier, also check that every read is verified.",
     watches: &[FactKind::DurableSnapshot, FactKind::Restored],
     when: When::Before,
     needs: Needs::Nothing,

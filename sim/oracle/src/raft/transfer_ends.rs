@@ -17,12 +17,12 @@ use std::time::Duration;
 
 pub(super) static INFO: CheckInfo = CheckInfo {
     id: "transfer-ends",
-    property: "A leader that starts a transfer of its leadership steps down or gives up the \
-               transfer within an election timeout",
+    property: "A leader that starts a leadership transfer steps down or gives up the transfer \
+               within an election timeout",
     source: "thesis 3.10",
     lesson: "A leader accepts no commands during a transfer. The successor can crash, and the \
              message that asks it to campaign can be lost. Give each transfer a deadline, and \
-             check the deadline with the other timers of the leader.",
+             check the deadline with the leader's other timers.",
     watches: &[FactKind::RoleEvent, FactKind::OtherEvent, FactKind::LeaderMessage],
     when: When::Before,
     needs: Needs::EventsAndWire,

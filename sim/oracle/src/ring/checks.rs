@@ -28,7 +28,8 @@ pub const RING_CHECKS: &[CheckInfo] = &[
          seen it. This holds while fewer than W disks are lost, and not for last-writer-wins",
         "Dynamo §4.4, §4.6",
         "An acknowledgement promises W durable copies. Find the servers that had the value, and \
-         ask why each gave it up: before its sync, or before the homes had confirmed a handoff.",
+         check whether they lost it before a sync, or dropped it before its home replicas \
+         confirmed a handoff.",
     ),
     check(
         "no-false-domination",
@@ -64,23 +65,24 @@ pub const RING_CHECKS: &[CheckInfo] = &[
         "With strict quorums and R + W > N, a read reflects each write that was acknowledged before \
          the read began, unless a disk is lost",
         "Dynamo §4.5; Lamport, On Interprocess Communication",
-        "The promise holds because the two quorums share a server. List the servers that each one \
-         counted: were all of them homes, and did a new home have its keys yet?",
+        "This guarantee relies on the read and write quorums overlapping. List the servers in each \
+         quorum. Were they all home replicas, and had any new replica received its keys yet?",
     ),
     check(
         "no-resurrection",
         "In the end, no value is left that an acknowledged write or delete has seen. This holds \
          while fewer than W disks are lost, and the ring detects each disk that is an old copy",
         "Dynamo §4.4; Cassandra's documentation of tombstones",
-        "A tombstone may go only when no replaced value is left: on a home that is down, in a \
-         hint, or in a message. With last-writer-wins, a timestamp must exceed all that it has seen.",
+        "A tombstone can be removed only when no copy of the deleted value remains, whether on a \
+         replica that is down, in a hint or in a message. With last-writer-wins, a write's \
+         timestamp must exceed every timestamp it has seen.",
     ),
     check(
         "placement",
         "Each key has N homes on different servers, in as many different zones as possible",
         "Dynamo §4.3",
-        "Neighbors on the circle can belong to one server or one zone. Skip them, or a single \
-         failure takes several copies.",
+        "Neighbors on the ring can belong to the same server or zone. Skip them, or a single \
+         failure could destroy several copies.",
     ),
     check(
         "replica-convergence",
@@ -94,9 +96,10 @@ pub const RING_CHECKS: &[CheckInfo] = &[
     check(
         "acked-copy-retained",
         "After a restart, a server has each value, tombstone and hint that it has acknowledged and \
-         not yet handed off or collected, and each change of the members that it has passed on",
+         not yet handed off or collected, and each membership change that it has passed on",
         "Dynamo §4.5, §4.6",
-        "The other replicas repair such a server, so clients seldom notice the loss. Find its \
-         acknowledgement, and the sync before it. Then follow the record through each checkpoint.",
+        "The other replicas repair a server that loses data, so clients seldom notice the loss. \
+         Find its acknowledgement, and the sync before it. Then follow the record through each \
+         checkpoint.",
     ),
 ];

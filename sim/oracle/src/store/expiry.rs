@@ -23,13 +23,13 @@ use std::time::Duration;
 
 pub(crate) static INFO: CheckInfo = CheckInfo {
     id: "expiry",
-    property: "A key lives at least its time to live by the fastest clock, less 250 ms for each \
-               jump of a leader's clock. Without faults, it expires at most a second late by the \
-               slowest clock. A store without a time to live gets no ticks",
+    property: "A key lives for at least its TTL on the fastest clock, minus 250 ms for each jump \
+               in a leader's clock. Without faults, it expires at most a second late on the \
+               slowest clock. A store with no TTLs receives no ticks",
     source: "this program: what a time to live promises",
-    lesson: "A client may hold a lock for as long as its key lives. So a leader may count only \
-             time that it has measured itself, each interval once, and must distrust a long \
-             interval. Find the tick that advanced the clock too far, or ask why ticks stopped.",
+    lesson: "A client may hold a lock for as long as its key lives, so a leader may only count \
+             time that it measured itself. It must count each interval once and distrust unusually \
+             long ones. Find the tick that advanced the clock too far, or ask why ticks stopped.",
     watches: &[],
     when: When::Before,
     needs: Needs::Log,

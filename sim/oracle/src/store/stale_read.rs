@@ -18,9 +18,9 @@ pub(crate) static INFO: CheckInfo = CheckInfo {
                an older state than before",
     source: "this program: what a stale read promises; Terry et al., Session Guarantees: monotonic \
              reads",
-    lesson: "A read that may be out of date is still a read of the log. A server that restarts \
-             begins with an older state than before. It must not answer until it has caught up \
-             with its leader once.",
+    lesson: "Even a stale read must reflect the log. A restarted server begins with an older state \
+             than it had before, so it must not answer until it has caught up with its leader \
+             once.",
     watches: &[],
     when: When::Before,
     needs: Needs::Log,

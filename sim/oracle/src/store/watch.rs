@@ -19,11 +19,11 @@ use std::collections::BTreeMap;
 
 pub(crate) static INFO: CheckInfo = CheckInfo {
     id: "watch",
-    property: "A watcher receives each change of the keys with its prefix once, in log order. A \
-               store refuses a watcher exactly if it no longer keeps all the requested changes",
+    property: "A watcher receives each change to keys with its prefix once, in log order. A store \
+               refuses a watcher if and only if it no longer keeps all the requested changes",
     source: "this program: what a watch promises",
-    lesson: "A watcher continues at any leader, and at the next owner of its shard. So the \
-             revision and the latest changes are replicated state: they belong in each snapshot, \
+    lesson: "A watcher can resume at any leader, or at the shard's next owner. The revision and \
+             recent changes are therefore replicated state, which must be included in snapshots \
              and move with the shard.",
     watches: &[],
     when: When::Before,

@@ -246,8 +246,8 @@ impl RunLedger {
     pub fn report_failure(&mut self, client: u32, failure: &str) {
         if self.spec.settings.get(settings::STEADY_CLIENT.name) == Some(&client.into()) {
             let detail = format!("{failure}, but all its operations must succeed");
-            let lesson = "Find the requests for this operation. A full store must still serve reads \
-                          and deletes, and must notice the room that deletes have made.";
+            let lesson = "Find the requests for this operation. A full store must still serve \
+                          reads and deletes, and must notice when deletes free up space.";
             let found = runner_violation("room-kept", detail, self.stamp);
             self.violate(found.with_lesson(Some(lesson)));
         }

@@ -153,8 +153,8 @@ fn explanation(cause: HangCause, limit: Duration) -> (String, String) {
             format!(
                 "for {limit:?}, tasks were woken again and again while hardly anything happened"
             ),
-            "Look for a loop that tries again at once. Let it sleep, or wait for the change that it \
-             needs.",
+            "Look for a loop that retries immediately. Make it sleep, or wait for the change that \
+             it needs.",
         ),
         HangCause::LongRun => (
             format!("it was still advancing after {limit:?}"),
@@ -165,10 +165,9 @@ fn explanation(cause: HangCause, limit: Duration) -> (String, String) {
             "Look for an allocation that is too large, a loop that allocates, or a destructor that \
              panics during a panic.",
         ),
-        HangCause::StackOverflow => (
-            "it overflowed its stack".into(),
-            "Look for functions that call each other without an end.",
-        ),
+        HangCause::StackOverflow => {
+            ("it overflowed its stack".into(), "Look for functions that call each other forever.")
+        }
     };
     (why, lesson.into())
 }

@@ -21,7 +21,7 @@ pub struct CompareArgs {
     /// Run each store under each fault with these seeds: N means 0 to N-1, and A..B means A to B-1.
     #[arg(long, default_value = "20")]
     seeds: Seeds,
-    /// Draw the availability and the staleness, and write the picture to this file as SVG.
+    /// Plot availability and staleness to this SVG file.
     #[arg(long, value_name = "FILE")]
     plot: Option<PathBuf>,
 }

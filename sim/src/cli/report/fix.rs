@@ -66,12 +66,16 @@ impl Rate {
 
     /// The rate as text, and how many runs must pass.
     fn rate_text(self) -> String {
-        let (low, needed) = (format_probability(self.low()), format_count(self.needed(), "run"));
+        let low = format_probability(self.low());
+        let needed = format_count(self.needed(), "run");
         let before = match self {
             Rate::Counted(failed, runs) => {
-                format!("{failed} of {} failed, so p was at least {low}", format_count(runs, "run"))
+                format!(
+                    "{failed} of {} failed, so the failure rate was at least {low}",
+                    format_count(runs, "run")
+                )
             }
-            Rate::Known(p) => format!("a run failed with p = {}", format_probability(p)),
+            Rate::Known(p) => format!("the failure rate was {}", format_probability(p)),
         };
         format!("{before}; at that rate, {needed} in a row pass with a probability of at most 5 %")
     }

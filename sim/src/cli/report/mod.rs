@@ -23,7 +23,7 @@ const BAD_SHOWN: usize = 5;
 
 #[derive(clap::Args)]
 pub struct ReportArgs {
-    /// Merge these results of `run --json` and `hunt --json`.
+    /// Result files to merge, as written by `run --json` or `hunt --json`.
     #[arg(required_unless_present = "rate_before_fix")]
     files: Vec<PathBuf>,
     /// Report which runs of these seeds are missing: N for 0 to N-1, or A..B for A to B-1.
@@ -32,7 +32,7 @@ pub struct ReportArgs {
     /// Expect runs of these suites and scenarios [default: those in the files].
     #[arg(long, value_name = "TARGET", requires = "seeds")]
     of: Vec<String>,
-    /// Expect no runs of scenarios that target particular planted bugs.
+    /// Do not expect results for scenarios that target specific planted bugs.
     #[arg(long, requires = "of")]
     without_targeted: bool,
     /// Report missing runs by partition, for a campaign with this many partitions.
@@ -43,20 +43,21 @@ pub struct ReportArgs {
         value_parser = clap::value_parser!(u64).range(1..=1_000_000)
     )]
     partitions: Option<u64>,
-    /// Report whether enough new seeds passed to trust a fix. FILE has results from before the fix.
+    /// Compare with these results from before a fix, and report whether enough new seeds have
+    /// passed to trust the fix.
     #[arg(long, value_name = "FILE", requires = "files")]
     before: Vec<PathBuf>,
-    /// Report whether enough seeds passed to trust a fix. Without FILES, report how many must pass.
-    /// RATE is the failure rate before the fix, such as 3/1000 or 0.003.
+    /// Report whether enough seeds have passed to trust a fix, given the failure rate before it,
+    /// such as 3/1000 or 0.003. If you omit FILES, report how many seeds need to pass.
     #[arg(long, value_name = "RATE", conflicts_with = "before")]
     rate_before_fix: Option<Rate>,
-    /// Also merge results of different builds, such as the same code for two processors.
+    /// Allow merging results from different builds, such as the same code on two CPU architectures.
     #[arg(long)]
     any_build: bool,
     /// Show at most this many failures.
     #[arg(long, value_name = "N", default_value_t = 20)]
     failures: usize,
-    /// Show how many times each coverage mark was reached, and the reason for each waiver.
+    /// Show how often each coverage mark was reached, and why any checks were skipped.
     #[arg(long)]
     marks: bool,
 }

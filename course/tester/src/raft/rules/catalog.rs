@@ -57,8 +57,8 @@ pub static SELF_VOTE: CheckInfo = CheckInfo::external(
     "self-vote",
     "A candidate votes for itself",
     "Figure 2, candidates; §5.2",
-    "The candidate has forgotten its vote for itself, so it could also vote for a rival in this \
-     term. Set `voted_for` to `Some(config.me)` when you start an election.",
+    "The candidate forgot to vote for itself, so it could also vote for a rival in this term. Set \
+     `voted_for` to `Some(config.me)` when you start an election.",
 );
 
 pub static VOTE_GRANTING: CheckInfo = CheckInfo::external(
@@ -84,19 +84,18 @@ pub static VOTE_COUNTING: CheckInfo = CheckInfo::external(
 
 pub static STALE_TERM: CheckInfo = CheckInfo::external(
     "stale-term",
-    "A message of an earlier term changes nothing, and each message carries the term of its \
-     sender",
+    "A message from an earlier term changes nothing, and each message carries its sender's term",
     "Figure 2, rule 1 of each request; §5.1",
-    "Messages can be late, so each handler must compare the terms first. Refuse a request of an \
-     earlier term, with your own term in the reply. Ignore a reply of an earlier term. A message \
-     of your own term is not stale.",
+    "Messages can be delayed, so every handler must compare terms first. Refuse a request from an \
+     earlier term, putting your own term in the reply, and ignore a reply from an earlier term. A \
+     message from your own term is not stale.",
 );
 
 pub static REQUEST_ANSWERED: CheckInfo = CheckInfo::external(
     "request-answered",
     "A server answers a request that it accepts",
     "Figure 2, followers",
-    "A reply is a separate message. Send it to `from` on every path through the handler, also for \
+    "A reply is a separate message. Send it to `from` on every path through the handler, even for \
      a heartbeat.",
 );
 
@@ -106,7 +105,7 @@ pub static ROLE_CHANGE: CheckInfo = CheckInfo::external(
      leader sends heartbeats",
     "Figure 2, all servers and candidates; Figure 4",
     "Set the role to follower in two places: where you adopt a later term, and where a candidate \
-     receives `AppendEntries` of its own term. An equal term does not depose a leader.",
+     receives `AppendEntries` for its own term. An equal term does not depose a leader.",
 );
 
 pub static ELECTION_TIMER: CheckInfo = CheckInfo::external(
@@ -117,15 +116,15 @@ pub static ELECTION_TIMER: CheckInfo = CheckInfo::external(
     "A missing reset starts an election that deposes a working leader. A reset for a refused \
      request lets one outdated server delay all elections. Check each call of \
      `reset_election_timer`, and use the bounds in `config`. A leader that steps down still has \
-     the deadline of a heartbeat.",
+     its heartbeat deadline set.",
 );
 
 pub static RANDOM_TIMEOUT: CheckInfo = CheckInfo::external(
     "random-timeout",
     "A candidate draws a new random timeout for each election",
     "§5.2",
-    "Servers with nearly equal timeouts split the vote again and again. Call `io.random_between` \
-     at each reset of the timer, and not only once in `new`.",
+    "Servers with nearly equal timeouts keep splitting the vote. Call `io.random_between` every \
+     time you reset the timer, not just once in `new`.",
 );
 
 pub static HEARTBEATS: CheckInfo = CheckInfo::external(
@@ -134,13 +133,13 @@ pub static HEARTBEATS: CheckInfo = CheckInfo::external(
      timeout can pass",
     "Figure 2, leaders; §5.2",
     "Send `AppendEntries` to all peers as soon as you win, and at each timeout. Then set the \
-     deadline to `config.heartbeat` from now. Nothing else may postpone the deadline of a leader.",
+     deadline to `config.heartbeat` from now. Nothing else may postpone a leader's deadline.",
 );
 
 pub static ELECTION_RESTRICTION: CheckInfo = CheckInfo::external(
     "election-restriction",
-    "A server gives its free vote exactly to a candidate whose log is at least as up-to-date as \
-     its own",
+    "A server that can still vote does so if and only if the candidate's log is at least as \
+     up-to-date as its own",
     "Figure 2, RequestVote; §5.4.1",
     "A leader with an outdated log would overwrite committed entries. Compare the terms of the \
      last entries first, and the indexes only if these terms are equal. An equal log gets the \
@@ -153,12 +152,12 @@ pub static START: CheckInfo = CheckInfo::external(
      this entry",
     "Figure 2, leaders; §5.3",
     "The tester also calls `start` on followers and candidates. Check the role first, and return \
-     `None` without a change. A leader returns `last_index()` after the `push`.",
+     `None` straight away. A leader returns `last_index()` after the `push`.",
 );
 
 pub static APPEND_REQUEST: CheckInfo = CheckInfo::external(
     "append-request",
-    "The previous entry, the entries and the commit index in a request are those of the leader",
+    "The previous entry, the entries and the commit index in a request match the leader's own",
     "Figure 2, AppendEntries",
     "An index is probably off by one. The entries begin at nextIndex, `prev_log_index` is one \
      less, and `prev_log_term` is the term of the entry there. That holds for heartbeats too.",
@@ -166,12 +165,12 @@ pub static APPEND_REQUEST: CheckInfo = CheckInfo::external(
 
 pub static CONSISTENCY_CHECK: CheckInfo = CheckInfo::external(
     "consistency-check",
-    "A follower accepts a request exactly if it has the previous entry, and acknowledges only \
+    "A follower accepts a request if and only if it has the previous entry, and acknowledges only \
      entries that it shares with the leader",
     "Figure 2, AppendEntries, rules 2 to 4; §5.3",
-    "Compare the term at `prev_log_index`, also for a heartbeat. Replace an entry whose term \
-     differs, and append the missing ones. `match_index` is the end of the request, and not the \
-     end of your log: later entries may be from another leader.",
+    "Compare the term at `prev_log_index`, even for a heartbeat. Replace an entry whose term \
+     differs, and append the missing ones. `match_index` is the end of the request, not of your \
+     log, because later entries may be from another leader.",
 );
 
 pub static COMMIT_INDEX: CheckInfo = CheckInfo::external(
@@ -179,9 +178,9 @@ pub static COMMIT_INDEX: CheckInfo = CheckInfo::external(
     "The commit index never decreases, and a follower commits only entries that the leader has \
      confirmed and committed",
     "Figure 2, commitIndex, and AppendEntries, rule 5",
-    "Commit only after the request has passed the check of the previous entry. Take the minimum \
-     of `leader_commit` and the end of the request. A late request or a new leader can give a \
-     lower value than you have: keep yours.",
+    "Commit only after the request passes the consistency check, and take the minimum of \
+     `leader_commit` and the request's last index. If a delayed request or a new leader gives you \
+     a lower value, keep your own.",
 );
 
 pub static MATCH_INDEX: CheckInfo = CheckInfo::external(
@@ -204,7 +203,8 @@ pub static RESTART_STATE: CheckInfo = CheckInfo::external(
 
 pub static SNAPSHOT_SUFFIX: CheckInfo = CheckInfo::external(
     "snapshot-suffix",
-    "The entries after a snapshot stay exactly if the log contains the last entry of the snapshot",
+    "The entries after a snapshot are kept if and only if the log contains the snapshot's last \
+     entry",
     "Figure 13, rules 6 and 7; §7",
     "Compare the term at the index of the snapshot before you compact. If it is equal, keep the \
      later entries, because a leader may have counted them. If not, remove them. A snapshot of \

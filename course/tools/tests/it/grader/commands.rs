@@ -76,7 +76,7 @@ fn bad_arguments_get_one_line() {
         ("grade . --secret short", "fewer than 16 bytes"),
         ("grade . --secret secret --part 9Z", "`9Z`"),
         ("grade nowhere --secret secret", "not a directory"),
-        ("grade . --secret secret --kit .", "no checkout"),
+        ("grade . --secret secret --kit .", "not a checkout"),
         ("grade --class . --out grades --secret secret", "has no submissions"),
         ("grade --class . --out grades --secret secret --format classroom50", "one student"),
     ];

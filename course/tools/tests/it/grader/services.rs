@@ -95,7 +95,7 @@ fn the_scripts_for_gradescope_leave_a_result_whatever_stops_the_grading() {
     let starved = machine.run_autograder();
     assert_eq!(starved["score"], full_marks("4A"), "{starved:#}");
     assert_has(&starved["output"], "The time for grading ran out");
-    assert_has(&starved["tests"][0]["output"], "the time ran out after 0 of 1 runs");
+    assert_has(&starved["tests"][0]["output"], "the time ran out after 0 of 1 run.");
 
     write(&machine.0.path().join("on-request"), "is_in 4A && kill -9 $PPID");
     let killed = machine.run_autograder();
@@ -104,7 +104,7 @@ fn the_scripts_for_gradescope_leave_a_result_whatever_stops_the_grading() {
     assert_has(&killed["output"], "This result is partial");
 
     write_script(&machine.0.path().join("bin/cargo"), "exit 1");
-    assert_has(&machine.run_autograder()["output"], "the grader has failed");
+    assert_has(&machine.run_autograder()["output"], "the grader failed");
     fs::remove_file(machine.0.path().join("source/shardlab-course")).unwrap();
     assert_has(&machine.run_autograder()["output"], "The grader has not started");
 }
@@ -139,7 +139,7 @@ fn a_killed_compiler_gets_another_try_and_is_then_a_fault_of_the_machine() {
     assert_eq!(once.json("grade")["score"], full_marks("3A"));
     let always = PlayedMachine::new("kill -9 $$", "");
     assert_eq!(always.shell(&line).status.code(), Some(2));
-    assert_has(&always.json("grade")["notes"], "no verdict on the submission");
+    assert_has(&always.json("grade")["notes"], "not a verdict on your submission");
 }
 
 #[test]
