@@ -2,6 +2,7 @@
 //! versions of a library. Signatures group failures, and name those that are known.
 
 use super::Violation;
+use crate::compat::moved_files::with_earlier_paths;
 use std::fmt;
 
 /// In place of a check, this matches all checks.
@@ -83,8 +84,10 @@ impl Signature {
     pub fn matches(&self, failure: &Signature) -> bool {
         let reworded =
             || REWORDED.iter().fold(self.pattern.clone(), |it, (old, new)| it.replace(old, new));
+        let has_moved =
+            || with_earlier_paths(&failure.pattern).any(|it| it.contains(&self.pattern));
         (self.check == ANY_CHECK || self.check == failure.check)
-            && (failure.pattern.contains(&self.pattern) || failure.pattern.contains(&reworded()))
+            && (failure.pattern.contains(&self.pattern) || failure.pattern.contains(&reworded()) || has_moved())
             && (self.line.is_none() || self.line == failure.line)
     }
 
@@ -181,6 +184,14 @@ mod tests {
         .unwrap();
         let detail = "S1 has written files that are unsafe: it is torn";
         assert!(given.matches(&Signature::new("recovery", detail)));
+    }
+
+    #[test]
+    fn a_signature_still_matches_a_panic_whose_file_has_moved() {
+        let given = Signature::parse("panic: panicked: no (at src/raft/reads.rs)").unwrap();
+        let panic_in = |file| Signature::new("panic", &format!("S1 panicked: no (at {file}:7:9)"));
+        assert!(given.matches(&panic_in("src/raft/extensions/reads.rs")));
+        assert!(!given.matches(&panic_in("src/raft/extensions/repair.rs")));
     }
 
     #[test]

@@ -10,6 +10,7 @@ mod adapter;
 mod items;
 pub mod kv;
 mod members;
+pub(crate) mod moved_files;
 mod option_methods;
 mod plan_lines;
 pub(crate) mod plan_meaning;
