@@ -71,7 +71,7 @@ const AREAS: &[Area] = &[
         ..AROUND
     },
     Area {
-        places: &["src/compat/commands.rs", "src/compat/incarnation.rs", "src/compat/ring_ids.rs"],
+        places: &["src/compat/commands.rs", "src/compat/incarnation.rs", "src/compat/out_of_space.rs", "src/compat/ring_ids.rs"],
         may_name: &["labgob", "labrpc", "shardlab"],
         world: World::Pure,
         ..INSIDE
@@ -270,6 +270,13 @@ const AREAS: &[Area] = &[
         world: World::Pure,
         ..INSIDE
     },
+    // The records of Raft's log. The other files in this folder read and write them.
+    Area {
+        places: &["src/raft/storage/mod.rs"],
+        may_name: &["labgob", "labrpc", "shardlab"],
+        world: World::Pure,
+        ..INSIDE
+    },
     Area {
         places: &["src/*/lab.rs", "src/*/lab/", "src/bug_macros.rs", "src/bugs/mod.rs"],
         may_name: &["labgob", "labrpc", "labrpc::sim", "shardlab", "sim_model", "futures"],
@@ -280,9 +287,10 @@ const AREAS: &[Area] = &[
             "src/*/mod.rs",
             "src/*/node.rs",
             "src/*/driver.rs",
-            "src/*/mailbox.rs",
-            "src/*/keepalive.rs",
-            "src/*/errand_runner.rs",
+            "src/*/driver/",
+            "src/*/bugs/in_driver.rs",
+            "src/*/bugs/clerk.rs",
+            "src/*/bugs/migration.rs",
             "src/pacing/transfer_log.rs",
             "src/*/servers.rs",
             "src/*/server.rs",
@@ -295,9 +303,8 @@ const AREAS: &[Area] = &[
             "src/*/reconciler.rs",
             "src/*/migration.rs",
             "src/*/migration/",
-            "src/*/ticker.rs",
+            "src/*/store/ticker.rs",
             "src/*/recovery.rs",
-            "src/*/snapshot_store.rs",
             "src/*/download.rs",
             "src/*/storage/",
             "src/engine/disk.rs",
@@ -413,7 +420,7 @@ fn a_new_file_of_a_lab_is_pure_until_it_is_listed() {
     let world = |path: &str| of(path).map(|area| area.world);
     assert_eq!(world("src/raft/core.rs"), Some(World::Pure));
     assert_eq!(world("src/shardkv/new.rs"), Some(World::Pure));
-    assert_eq!(world("src/raft/node.rs"), Some(World::Simulated));
+    assert_eq!(world("src/raft/driver/node.rs"), Some(World::Simulated));
     assert_eq!(world("cli/src/main.rs"), Some(World::Outside));
     assert_eq!(world("attic/old.rs"), None);
 }

@@ -19,7 +19,7 @@ const CHECKS: [&str; 8] = [
 /// The code under test.
 const STORES: [&str; 4] = ["src/", "kvapi/src/", "protocols/src/", "server/src/"];
 /// Tells the checks the shard of a key, by their own rule.
-const ADAPTER: &str = "src/shardkv/lab.rs";
+const ADAPTER: &str = "src/shardkv/lab/mod.rs";
 /// Prints a transaction, and decides nothing.
 const TEXT: &str = "transaction_text";
 /// Methods that other types have too. They count only on these receivers.

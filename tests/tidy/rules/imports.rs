@@ -143,8 +143,9 @@ fn local(path: &Path) -> Option<&'static str> {
         // Re-exports the old names of the file's own items.
         return None;
     }
-    let of_its_file = area::of(&format!("src/{lab}/{name}.rs"));
-    match of_its_file {
+    let inner = path.segments.get(3).map(|inner| format!("src/{lab}/{name}/{inner}.rs"));
+    let inner = inner.filter(|file| crate::repository().join(file).exists());
+    match area::of(&inner.unwrap_or_else(|| format!("src/{lab}/{name}.rs"))) {
         Some(area) if area.world == World::Pure => None,
         _ => Some("a pure file must not import the driver: reverse the dependency"),
     }
