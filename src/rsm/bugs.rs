@@ -13,7 +13,7 @@ use crate::raft::bugs as raft;
 bugs! { ($) rsm OF_REQUESTS
     // Sessions.
 
-    /// A service executes a command twice if it arrives twice (§8: track the latest serial number
+    /// A service executes a command twice if it arrives twice (§8: track the latest sequence number
     /// of each client).
     NoDedup = "no-dedup" {
         layer: Service,
@@ -55,7 +55,7 @@ bugs! { ($) rsm OF_REQUESTS
     }
     // In the log, a retry with a new number looks like another operation. Only the history of the
     // clients reveals the bug.
-    /// A client retries with a new serial number (thesis 6.3: the number belongs to the operation).
+    /// A client retries with a new sequence number (thesis 6.3: the number belongs to the operation).
     RetryNewSeq = "retry-new-seq" {
         layer: Service,
         difficulty: Easy,

@@ -1,6 +1,6 @@
 //! The client of a replicated service. It finds the leader, retries, and reports the outcome.
 //!
-//! A command keeps its serial number on every try, so it is executed at most once. When the
+//! A command keeps its sequence number on every try, so it is executed at most once. When the
 //! deadline passes, the clerk reports whether the command *may* have been executed; it never
 //! guesses.
 
@@ -124,7 +124,7 @@ pub struct ServiceClerk<M: StateMachine> {
     last_size: usize,
     /// The session; `None` before the first command, and after the session was evicted.
     session: Option<SessionId>,
-    /// Serial number of the last command.
+    /// Sequence number of the last command.
     seq: u64,
     /// Until then, the clerk asks about free space before it sends data.
     cautious_until: Time,

@@ -48,7 +48,7 @@ pub enum Request<C, Q> {
     /// Execute a command of a session. Further copies of this request do not execute it again.
     Operate {
         session: SessionId,
-        /// Serial number of the operation within its session; the same on every retry.
+        /// Sequence number of the operation within its session; the same on every retry.
         seq: u64,
         command: C,
     },
@@ -102,7 +102,7 @@ pub enum Response<R, A> {
     NotLeader(Option<NodeId>),
     /// This server does not know whether the command was executed or will be executed later,
     /// usually because it has lost its leadership. Contains the leader, if this server knows it.
-    /// Retry with the same serial number.
+    /// Retry with the same sequence number.
     Unknown(Option<NodeId>),
     /// Too many commands are uncommitted, too many queries wait, or leadership is being
     /// transferred. This request has no effect. Retry after a pause.

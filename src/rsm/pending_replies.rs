@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 pub enum OperationKey {
     /// The registration of a session: client and nonce.
     Register(NodeId, u64),
-    /// A command of a session: session and serial number.
+    /// A command of a session: session and sequence number.
     Operate(SessionId, u64),
     /// An idempotent command: its digest.
     Idempotent(u64),

@@ -32,7 +32,7 @@ pub enum LogCommand<C> {
     /// A client's command.
     Operate {
         session: SessionId,
-        /// Serial number within the session, starting at 1.
+        /// Sequence number within the session, starting at 1.
         seq: u64,
         command: C,
     },
@@ -157,7 +157,7 @@ impl<M: StateMachine> Replica<M> {
         })
     }
 
-    /// Duplicate detection (§8, thesis 6.3): executes a client's command only if its serial number
+    /// Duplicate detection (§8, thesis 6.3): executes a client's command only if its sequence number
     /// is new. A retry gets the reply that the session table has kept from the first execution.
     fn apply_once(
         &mut self,

@@ -87,8 +87,8 @@ fn write_bug(name: &str, directory: &Path) -> Result<(), String> {
          <details><summary>Step through this run</summary>\n\
          <iframe class=\"run\" loading=\"lazy\" title=\"The run with the bug {name}\" \
          src=\"../generated/{name}.html\"></iframe>\n</details>\n\n\
-         Open [the page](../generated/{name}.html) alone, or read [the shrunk \
-         plan](../generated/{name}.json). To run your own code with this plan: \
+         You can also [open this run in its own tab](../generated/{name}.html) or read \
+         [its plan](../generated/{name}.json). To try the plan on your own code, run \
          `cargo run -- replay book/src/generated/{name}.json`\n"
     );
     write(&directory.join(format!("{name}.md")), &section)

@@ -83,7 +83,7 @@ enum LabCommand {
     View(view::ViewArgs),
     /// Find the point at which a failure became inevitable, and the messages and faults behind it.
     Explain(explain::ExplainArgs),
-    /// Reduce a failing plan to a minimal counterexample.
+    /// Reduce a failing plan to a smaller one that fails in the same way.
     Shrink(shrink::ShrinkArgs),
     /// Print the plan for a scenario and a seed as JSON, or a saved plan in the current format.
     Plan(replay::PlanArgs),

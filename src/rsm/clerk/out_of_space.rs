@@ -2,7 +2,7 @@
 //!
 //! A refusal does not prove that the command has no effect: an earlier try may already be in the
 //! log, and a delayed duplicate may arrive after space has been freed. The clerk therefore sends a
-//! cancellation under the same serial number. Whichever reaches the log first is executed, and the
+//! cancellation under the same sequence number. Whichever reaches the log first is executed, and the
 //! reply says which one it was.
 //!
 //! Cancellations take up space too, so for a while the clerk asks before it sends more data.

@@ -165,7 +165,7 @@ impl KvSystem for ShardlabShards {
             Ok(LogCommand::Operate {
                 command: GroupWrite::ClientOnce { token, command }, ..
             }) => {
-                // No serial number is that high.
+                // No sequence number is that high.
                 to_calls([digest::of(&(command.key(), token)), u64::MAX], command, true)
             }
             _ => Vec::new(),

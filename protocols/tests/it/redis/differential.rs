@@ -143,7 +143,7 @@ fn name_of(command: &[Vec<u8>]) -> String {
 fn normalize(command: &[Vec<u8>], replies: [&mut WireReply; 2], elapsed: Duration) {
     let name = name_of(command);
     match (name.as_str(), replies) {
-        // Rows "Expiry" and "Longest time to live".
+        // Rows "Expiry" and "Longest TTL".
         ("ttl" | "pttl" | "expiretime" | "pexpiretime", [real, ours])
             if real.head[0] == b':' && ours.head[0] == b':' =>
         {
