@@ -168,7 +168,8 @@ mod tests {
     const TICK: ClockTick = ClockTick { from: 1, to: 2 };
 
     fn commands() -> [KvCommand; 7] {
-        let (key, value) = (|| Bytes::from("k"), || Bytes::from("v"));
+        let key = || Bytes::from("k");
+        let value = || Bytes::from("v");
         let plain = [
             OpKind::Read,
             OpKind::Set { value: value(), flags: 3, ttl: Ttl::Millis(4) },
@@ -248,7 +249,8 @@ mod tests {
 
     #[test]
     fn a_write_has_the_bytes_of_its_command() {
-        let (shard, config) = (ShardId(1), ConfigNum(2));
+        let shard = ShardId(1);
+        let config = ConfigNum(2);
         let others = [
             GroupCommand::AdoptConfig(ShardConfig::first(2)),
             GroupCommand::InstallPiece { shard, config, offset: 3, total: 4, piece: "p".into() },
@@ -258,7 +260,8 @@ mod tests {
             GroupCommand::Ticks(vec![(shard, TICK)]),
         ];
         for command in commands().map(GroupCommand::Client).into_iter().chain(others) {
-            let (bytes, write) = (labgob::encode(&command).unwrap(), GroupWrite::from(command));
+            let bytes = labgob::encode(&command).unwrap();
+            let write = GroupWrite::from(command);
             assert_eq!(labgob::encode(&write).unwrap(), bytes, "{write:?}");
             assert_eq!(labgob::decode::<GroupWrite>(&bytes).unwrap(), write);
         }

@@ -62,7 +62,8 @@ mod tests {
     #[test]
     fn only_the_first_proposal_before_the_first_join_counts_and_snapshots_keep_it() {
         let join = MasterCommand::Join { groups: [(GroupId(1), vec![NodeId(4)])].into() };
-        let (settings, large) = (MasterSettings::default(), to_command(7 << 40));
+        let settings = MasterSettings::default();
+        let large = to_command(7 << 40);
         for (commands, expected) in [
             ([&large, &to_command(2), &join], 7 << 40),
             ([&to_command(1), &join, &large], 1),

@@ -112,7 +112,9 @@ impl DiskEngine {
         let records = RecordFile { file, name: name.into(), health: Arc::default() };
         let manifest = manifest(&records)?;
         if manifest.owner != owner {
-            let (file, found, expected) = (name.into(), manifest.owner.clone(), owner.into());
+            let file = name.into();
+            let found = manifest.owner.clone();
+            let expected = owner.into();
             records.health.fail(EngineError::WrongOwner { file, found, expected });
         }
         let live_bytes = Mutex::new(manifest.usage.live_bytes());
@@ -182,7 +184,8 @@ impl SegmentEngine {
         &self,
         job: impl FnOnce(&mut Committer) -> Result<T, EngineError>,
     ) -> Result<T, EngineError> {
-        let (committer, health) = (&mut *lock(&self.committer), &self.index.records.health);
+        let committer = &mut *lock(&self.committer);
+        let health = &self.index.records.health;
         health.check()?;
         let outcome = job(committer).map_err(|error| health.fail(error));
         *lock(&self.live_bytes) = committer.manifest().usage.live_bytes();
@@ -240,7 +243,8 @@ impl Engine for SegmentEngine {
         if found.live == manifest.usage.live {
             return Ok(());
         }
-        let (counted, found) = (manifest.usage.live_bytes(), found.live_bytes());
+        let counted = manifest.usage.live_bytes();
+        let found = found.live_bytes();
         Err(self.index.records.damaged(format!("it counts {counted} live bytes, but has {found}")))
     }
 }

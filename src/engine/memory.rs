@@ -31,7 +31,8 @@ pub(crate) fn decode(label: Label, stream: &[u8]) -> Result<Checkpoint, Malforme
 
 impl MemoryState {
     pub fn load(label: Label, stream: &[u8], tuning: &Tuning) -> Result<MemoryState, Malformed> {
-        let (mut state, mut loader) = (MemoryState::default(), Loader::default());
+        let mut state = MemoryState::default();
+        let mut loader = Loader::default();
         for chunk in stream.chunks(copy_chunk_size(tuning)) {
             loader.push(chunk)?;
             state.apply(&loader.take_batch(label));

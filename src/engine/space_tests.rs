@@ -26,11 +26,16 @@ fn settle(engine: &DiskEngine, file: &File) -> u64 {
 #[test]
 fn a_deep_index_equals_the_memory_engine_through_sweeps_and_restarts() {
     for seed in 0..12 {
-        let ((mut engine, file), model) = (small_parts(), MemoryEngine::default());
-        let (mut rng, mut head, mut kept) = (Rng::new(seed, "index"), Vec::new(), Vec::new());
+        let (mut engine, file) = small_parts();
+        let model = MemoryEngine::default();
+        let mut rng = Rng::new(seed, "index");
+        let mut head = Vec::new();
+        let mut kept = Vec::new();
         for round in 0..60 {
-            let (from, span) = (rng.below(1_000), *rng.pick(&[3, 100, 2_000]));
-            let (count, puts) = (rng.below(2 * span), *rng.pick(&[0, 500_000, 1_000_000]));
+            let from = rng.below(1_000);
+            let span = *rng.pick(&[3, 100, 2_000]);
+            let count = rng.below(2 * span);
+            let puts = *rng.pick(&[0, 500_000, 1_000_000]);
             let mut batch = changes((0..count).map(|_| {
                 let size = if rng.chance(1_000) { 9_000 } else { rng.below(60) };
                 (from + rng.below(span), rng.chance(puts).then(|| noise(&mut rng, size)))
@@ -64,7 +69,8 @@ fn a_deep_index_equals_the_memory_engine_through_sweeps_and_restarts() {
 #[test]
 fn the_file_shrinks_after_deletes_whether_the_engine_is_idle_or_busy() {
     for (size, is_busy) in [(4, false), (300, false), (5_000, false), (300, true)] {
-        let ((engine, file), keys) = (small_parts(), 2_000_000 / (size as u64 + 20));
+        let (engine, file) = small_parts();
+        let keys = 2_000_000 / (size as u64 + 20);
         let value = Some(Bytes::from(vec![7; size]));
         let reader = engine.commit(&changes((0..keys).map(|nth| (nth, value.clone())))).unwrap();
         let full = file.size().unwrap();
@@ -86,8 +92,10 @@ fn the_file_shrinks_after_deletes_whether_the_engine_is_idle_or_busy() {
 fn less_than_a_third_of_the_file_stays_unused_if_room_is_scarce() {
     let mut wasteful = 0;
     for (seed, size) in (0..24).zip([300, 2_000, 9_000].into_iter().cycle()) {
-        let ((engine, file), keys) = (small_parts(), 1_000_000 / size as u64);
-        let (mut rng, value) = (Rng::new(seed, "deletes"), Some(Bytes::from(vec![7; size])));
+        let (engine, file) = small_parts();
+        let keys = 1_000_000 / size as u64;
+        let mut rng = Rng::new(seed, "deletes");
+        let value = Some(Bytes::from(vec![7; size]));
         engine.commit(&changes((0..keys).map(|nth| (nth, value.clone())))).unwrap();
         for share in [350_000, 100_000, 100_000, 350_000] {
             let deleted = (0..keys).filter(|_| rng.chance(share));
@@ -96,7 +104,8 @@ fn less_than_a_third_of_the_file_stays_unused_if_room_is_scarce() {
             wasteful += u32::from(usual > engine.live_bytes() * 3 / 2);
             assert!((0..10_000).any(|_| !engine.reclaim_within(u64::MAX, true).unwrap()));
             engine.verify_space().unwrap();
-            let (size, live) = (file.size().unwrap(), engine.live_bytes());
+            let size = file.size().unwrap();
+            let live = engine.live_bytes();
             assert!(size < live + live / 2, "seed {seed}: {live} of {size} bytes are live");
             assert!(size <= usual + usual / 50, "seed {seed}: {usual} bytes have become {size}");
         }
@@ -106,7 +115,8 @@ fn less_than_a_third_of_the_file_stays_unused_if_room_is_scarce() {
 
 #[test]
 fn the_file_shrinks_when_a_view_ends_that_has_made_all_sweeps_useless() {
-    let ((engine, file), value) = (small_parts(), Some(Bytes::from(vec![7; 300])));
+    let (engine, file) = small_parts();
+    let value = Some(Bytes::from(vec![7; 300]));
     let rows = |keys: std::ops::Range<u64>, value: &Option<Bytes>| {
         engine.commit(&changes(keys.map(|nth| (nth, value.clone())))).unwrap()
     };
@@ -124,7 +134,8 @@ fn the_file_shrinks_when_a_view_ends_that_has_made_all_sweeps_useless() {
 
 #[test]
 fn sweeps_keep_up_with_random_overwrites() {
-    let ((engine, file), mut rng) = (small_parts(), Rng::new(1, "overwrites"));
+    let (engine, file) = small_parts();
+    let mut rng = Rng::new(1, "overwrites");
     let value = Some(Bytes::from(vec![7; 300]));
     engine.commit(&changes((0..5_000).map(|nth| (nth, value.clone())))).unwrap();
     for _ in 0..600 {
@@ -173,7 +184,8 @@ fn long_keys_in_any_order_keep_the_index_shallow() {
             let row = (format!("{:01000}", number(nth)), Vec::new());
             engine.commit(&batch(nth, [row].into_iter())).unwrap();
         }
-        let (view, before) = (engine.checkpoint().unwrap().view, engine.cache_stats().misses);
+        let view = engine.checkpoint().unwrap().view;
+        let before = engine.cache_stats().misses;
         assert!(view.get(TABLES[0], format!("{:01000}", 500).as_bytes()).is_some());
         assert!(engine.cache_stats().misses - before <= 10 && rows(&view).len() == 1_000);
     }

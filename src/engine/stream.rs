@@ -103,7 +103,8 @@ impl Encoder {
         head: impl FnOnce(Range<usize>) -> Bytes,
         rows: impl FnOnce(TableId, Bytes) -> I,
     ) -> (Bytes, bool) {
-        let (end, mut chunk) = (offset.saturating_add(length), Vec::new());
+        let end = offset.saturating_add(length);
+        let mut chunk = Vec::new();
         // Only a later chunk is likely to be full.
         chunk.reserve(length.min(offset.saturating_mul(2)).min(MARK_DISTANCE) as usize);
         let mut copy = |at: u64, bytes: &[u8]| {

@@ -35,7 +35,8 @@ impl BlockingFile for File {
     }
 
     fn write_at(&self, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
-        let (mut content, end) = (lock(&self.0), offset as usize + bytes.len());
+        let mut content = lock(&self.0);
+        let end = offset as usize + bytes.len();
         let len = content.len().max(end);
         content.resize(len, 0);
         content[offset as usize..end].copy_from_slice(bytes);
@@ -61,7 +62,8 @@ fn on_disk() -> (DiskEngine, File) {
 fn small_parts() -> (DiskEngine, File) {
     let limits =
         vec![("engine_segment_bytes", 2_048), ("engine_node_bytes", 128), ("head_piece_bytes", 64)];
-    let (file, tuning) = (File::default(), Tuning::new(limits, None));
+    let file = File::default();
+    let tuning = Tuning::new(limits, None);
     let options = DiskOptions { cache_bytes: 20_000, ..OPTIONS };
     (DiskEngine::create_tuned(Box::new(file.clone()), options, &tuning).unwrap(), file)
 }
@@ -110,7 +112,8 @@ fn tables_act_like_maps_and_checkpoints_never_change() {
             if seed % 2 == 0 { Box::new(on_disk().0) } else { Box::new(MemoryEngine::default()) };
         let mut rng = Rng::new(seed, "engine");
         let mut tables = TABLES.map(|id| (Table::<Bytes>::new(id), BTreeMap::new()));
-        let (mut view, mut earlier) = (ReadView::default(), Vec::new());
+        let mut view = ReadView::default();
+        let mut earlier = Vec::new();
         for _ in 0..15 {
             let mut batch = Batch { head: Some(Bytes::new()), ..Batch::default() };
             if rng.chance(200_000) {
@@ -122,7 +125,8 @@ fn tables_act_like_maps_and_checkpoints_never_change() {
             tables.iter_mut().for_each(|(table, _)| table.move_changes(&mut batch));
             let row = |id, (key, value): (&Bytes, &Bytes)| (id, key.clone(), value.clone());
             let of = tables.iter().flat_map(|(it, model)| model.iter().map(|kv| row(it.id(), kv)));
-            let (expected, batch): (Rows, _) = (of.collect(), Arc::new(batch));
+            let expected: Rows = of.collect();
+            let batch = Arc::new(batch);
             let open = view.with(batch.clone());
             view = engine.commit(&batch).unwrap().view;
             for current in [&open, &view] {
@@ -147,13 +151,16 @@ fn a_stream_can_be_read_at_any_offset_and_loaded_with_interruptions() {
     let mut read = |part| encoder.read(part, |table, key| checkpoint.view.rows(table, key));
     let (whole, done) = read((0, u64::MAX));
     assert_eq!((whole.len() as u64, done), (stream::size(&checkpoint), true));
-    let (mut rng, size) = (Rng::new(1, "stream"), whole.len() as u64);
+    let mut rng = Rng::new(1, "stream");
+    let size = whole.len() as u64;
     for _ in 0..2_000 {
-        let (offset, length) = (rng.below(size + 9), rng.in_range(1..=500));
+        let offset = rng.below(size + 9);
+        let length = rng.in_range(1..=500);
         let expected = whole.slice(offset.min(size) as usize..(offset + length).min(size) as usize);
         assert_eq!(read((offset, length)), (expected, offset + length >= size), "at {offset}");
     }
-    let (copy, mut loaded) = (on_disk().0, 0);
+    let copy = on_disk().0;
+    let mut loaded = 0;
     while loaded < size {
         let mut loader = Loader::resume(loaded);
         loader.push(&read((loaded, 700)).0).unwrap();
@@ -189,7 +196,8 @@ fn the_file_of_another_owner_is_refused() {
 
 /// For each format, a file with a branch, several leaves, and the remains of earlier commits.
 fn small_files() -> [(Vec<u8>, Checkpoint); 2] {
-    let ((engine, file), earlier) = (small_parts(), File::default());
+    let (engine, file) = small_parts();
+    let earlier = File::default();
     let redb = RedbEngine::create(Box::new(earlier.clone()), OPTIONS).unwrap();
     [small_file(&engine, &file), small_file(&redb, &earlier)]
 }
@@ -293,7 +301,8 @@ impl BlockingFile for Hooked {
 #[test]
 fn writes_and_syncs_exclude_each_other() {
     let (pages, hook) = Hooked::pages();
-    let (other, (sender, seen)) = (pages.clone(), std::sync::mpsc::channel());
+    let other = pages.clone();
+    let (sender, seen) = std::sync::mpsc::channel();
     *lock(&hook) = Some(Box::new(move |operation| {
         sender.send(format!("{operation} {}", other.is_locked())).unwrap();
         Ok(())

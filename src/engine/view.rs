@@ -180,7 +180,8 @@ pub(super) fn merge<V>(
     changes: impl Iterator<Item = (Bytes, Option<V>)>,
     rows: impl Iterator<Item = (Bytes, V)>,
 ) -> impl Iterator<Item = (Bytes, V)> {
-    let (mut changes, mut rows) = (changes.peekable(), rows.peekable());
+    let mut changes = changes.peekable();
+    let mut rows = rows.peekable();
     std::iter::from_fn(move || {
         loop {
             let Some((changed, _)) = changes.peek() else { return rows.next() };

@@ -190,7 +190,8 @@ impl StateMachine for Kv {
     }
 
     fn verify_tables(&self) -> Result<(), Malformed> {
-        let (mut totals, mut deadlines) = (Totals::default(), Vec::new());
+        let mut totals = Totals::default();
+        let mut deadlines = Vec::new();
         for (key, slot) in self.map.range(Bound::Unbounded) {
             totals.count(1, &key, &slot);
             deadlines.extend(slot.deadline.map(|deadline| (deadline, key)));

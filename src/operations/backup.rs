@@ -102,7 +102,8 @@ impl ShardCollector<'_> {
         lost: &BTreeSet<NodeRole>,
     ) -> Result<(BTreeSet<ShardId>, Option<GroupId>), SaveError<S::Error>> {
         let ShardCollector { client, patience, may_be_partial } = self;
-        let (env, shards) = (client.env(), config.shards.len() as u32);
+        let env = client.env();
+        let shards = config.shards.len() as u32;
         let mut missing: BTreeSet<ShardId> = (0..shards).map(ShardId).collect();
         let mut progress_at = env.now();
         let mut failed = BTreeSet::from_iter(lost.iter().filter_map(|role| role.group()));
@@ -169,7 +170,8 @@ impl ShardCollector<'_> {
             return latest;
         }
         for servers in self.led_groups().await.into_values() {
-            let (env, policy) = (self.client.env(), self.client.retry_policy());
+            let env = self.client.env();
+            let policy = self.client.retry_policy();
             let mut clerk =
                 ServiceClerk::<ShardKvMachine>::new(env, servers, shardkv::KINDS, policy);
             // A group tells the number when it refuses a shard.
@@ -202,7 +204,8 @@ impl SavedGroup<'_> {
         wanted: &BTreeSet<ShardId>,
     ) -> Result<Vec<ShardId>, SaveError<S::Error>> {
         let SavedGroup { client, group, servers, shards, patience } = self;
-        let (env, policy) = (client.env(), client.retry_policy());
+        let env = client.env();
+        let policy = client.retry_policy();
         let mut clerk =
             ServiceClerk::<ShardKvMachine>::new(env, servers.clone(), shardkv::KINDS, policy);
         // This read is linearizable: its index covers every write that was acknowledged before.
@@ -218,7 +221,9 @@ impl SavedGroup<'_> {
             index
         };
         let mut download = Download::new(client.env(), servers, index, patience);
-        let (start, mut decoder, mut state) = (writer.position(), Decoder::default(), None);
+        let start = writer.position();
+        let mut decoder = Decoder::default();
+        let mut state = None;
         loop {
             let chunk = download.next_chunk().await;
             let chunk = chunk.map_err(|_| SaveError::Unavailable(group))?;

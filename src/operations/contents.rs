@@ -60,7 +60,8 @@ impl ClusterProcedures<'_> {
     ) -> Result<(), E> {
         let config = self.configuration().await.map_err(to_error)?;
         // Each clerk has a session, so the parts take turns with a few clerks.
-        let (config, idle) = (&config, &Mutex::new(Vec::new()));
+        let config = &config;
+        let idle = &Mutex::new(Vec::new());
         let writes = stream::iter(parts).map(|keys| async move {
             let keys = keys?;
             if config.groups.is_empty() {

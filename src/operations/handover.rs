@@ -83,7 +83,8 @@ impl HandoverMeter {
             let lacks_room = role.group().is_some_and(|group| full.contains_key(&group));
             let now = status.pulled;
             let last = self.received.insert(status.id, now).unwrap_or(now);
-            let (messages, bytes) = (now.0.saturating_sub(last.0), now.1.saturating_sub(last.1));
+            let messages = now.0.saturating_sub(last.0);
+            let bytes = now.1.saturating_sub(last.1);
             self.bytes +=
                 if lacks_room { 0 } else { bytes.saturating_sub(messages * EMPTY_MESSAGE) };
         }
@@ -97,7 +98,8 @@ impl ClusterProcedures<'_> {
     pub async fn join_or_resume(&self, group: GroupId) -> Result<ConfigNum, ClusterError> {
         match self.join(group).await {
             Err(refused @ ClusterError::Refused(Refusal::AlreadyJoined(_))) => {
-                let (goal, latest) = (HandoverGoal::Joined(group), self.configuration().await?.num);
+                let goal = HandoverGoal::Joined(group);
+                let latest = self.configuration().await?.num;
                 let is_complete = self.wait_for_handover(goal, latest, |_| false).await.is_ok();
                 if is_complete { Err(refused) } else { Ok(latest) }
             }
@@ -161,7 +163,8 @@ impl ClusterProcedures<'_> {
         if states.get(&NodeRole::Group(group)) != Some(&DrainState::Draining) {
             return Ok(None);
         }
-        let (mut controller, mut num) = (self.controller(), None);
+        let mut controller = self.controller();
+        let mut num = None;
         loop {
             let mut config = controller.query(num).await.map_err(|_| ClusterError::ReadTimeout)?;
             match (config.groups.remove(&group), config.num.0.checked_sub(1)) {
@@ -179,8 +182,11 @@ impl ClusterProcedures<'_> {
         num: ConfigNum,
         mut keeps_waiting: impl FnMut(&PendingHandover) -> bool,
     ) -> Result<(), PendingHandover> {
-        let (mut meter, mut advanced_at) = (HandoverMeter::default(), self.env().now());
-        let (mut is_slow, mut full, mut asked_at) = (false, BTreeMap::new(), advanced_at);
+        let mut meter = HandoverMeter::default();
+        let mut advanced_at = self.env().now();
+        let mut is_slow = false;
+        let mut full = BTreeMap::new();
+        let mut asked_at = advanced_at;
         loop {
             let timeout = if is_slow { SLOW_REPLY_TIMEOUT } else { REPLY_TIMEOUT };
             let nodes = self.statuses(timeout).await;
@@ -230,7 +236,8 @@ impl ClusterProcedures<'_> {
             let obstacles = Vec::from_iter(outage(nodes, NodeRole::Controller));
             return Some(("the controller does not reply".into(), obstacles));
         };
-        let (holdings, mut needed) = (Holdings::of(nodes), BTreeSet::new());
+        let holdings = Holdings::of(nodes);
+        let mut needed = BTreeSet::new();
         let mut missing = holdings.missing(&config);
         match goal {
             HandoverGoal::Joined(group) => missing.retain(|it| config.owner(*it) == Some(group)),

@@ -112,7 +112,8 @@ mod tests {
 
     #[test]
     fn a_group_is_drained_only_if_a_status_proves_it() {
-        let (stays, leaves) = (GroupId(1), GroupId(2));
+        let stays = GroupId(1);
+        let leaves = GroupId(2);
         let groups = [(stays, Vec::new())].into();
         let latest = ShardConfig { num: ConfigNum(5), shards: vec![Some(stays)], groups };
         let holds = |config, owned: usize, incoming, outgoing| {

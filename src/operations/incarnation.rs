@@ -71,7 +71,8 @@ impl ClusterProcedures<'_> {
     /// Reads the incarnation and the latest configuration. Gives a new cluster its incarnation.
     pub async fn read_incarnation(&self) -> Result<(Incarnation, ShardConfig), ClusterError> {
         // The caller has not sent its own operation yet.
-        let (mut controller, unsent) = (self.controller(), |_| Failure::Unavailable);
+        let mut controller = self.controller();
+        let unsent = |_| Failure::Unavailable;
         let mut found = controller.incarnation().await.map_err(unsent)?;
         if Incarnation(found.0).is_open(&found.1) && !self.has_older_controller().await {
             let number = (self.0.random() % Incarnation::LIMIT).max(1);

@@ -96,8 +96,10 @@ impl ClusterProcedures<'_> {
     ) -> Result<(), ClusterError> {
         let env = self.env();
         let deadline = env.now() + self.retry_policy().deadline;
-        let (mut last, mut leader) = (String::from("there is no leader"), None);
-        let (mut informed, mut settled) = (None, None);
+        let mut last = String::from("there is no leader");
+        let mut leader = None;
+        let mut informed = None;
+        let mut settled = None;
         loop {
             let mut wait_for = |reason: String| {
                 if reason != last {

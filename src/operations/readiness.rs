@@ -96,7 +96,8 @@ impl ClusterProcedures<'_> {
             }
         }
         let reports = self.room_reports(&nodes, &involved).await;
-        let (piece, tuning) = (|group| self.0.group_settings(group, 1).piece, self.env().tuning());
+        let piece = |group| self.0.group_settings(group, 1).piece;
+        let tuning = self.env().tuning();
         let reserve = |group| cost(piece(group) as usize) + unreturned_room(&tuning);
         lack_of_room(&moves, &reports, reserve).map_or(Ok(()), refuse)
     }
@@ -109,7 +110,8 @@ impl ClusterProcedures<'_> {
         let reports = self.room_reports(nodes, &Holdings::of(nodes).receiving().collect()).await;
         let of = |role| reports.iter().filter(move |(node, _)| node.role == role);
         let describe = |(node, report): &(&ServerReport, RoomReport)| {
-            let (group, servers) = (node.role.group()?, of(node.role).count());
+            let group = node.role.group()?;
+            let servers = of(node.role).count();
             let piece = self.0.group_settings(group, 1).piece as usize;
             // A leader goes on without a minority that has no room even for its log.
             let exhausted = of(node.role).filter(|(_, it)| it.is_exhausted).count();
@@ -131,7 +133,8 @@ impl ClusterProcedures<'_> {
         nodes: &'a [ServerReport],
         groups: &BTreeSet<GroupId>,
     ) -> RoomReports<'a> {
-        let (env, is_wanted) = (&self.env(), |group| groups.contains(&group));
+        let env = &self.env();
+        let is_wanted = |group| groups.contains(&group);
         let running = nodes.iter().filter(|it| it.state.is_some());
         let asked =
             running.filter(|it| it.role.group().is_some_and(is_wanted)).map(|node| async move {

@@ -95,9 +95,11 @@ impl ClusterProcedures<'_> {
         let shards = config.shards.len() as u32;
         let collector = ShardCollector { client: self, patience, may_be_partial: true };
         let (mut missing, _) = collector.save_shards(sink, config, &lost).await?;
-        let (mut copies, mut majorities) = (BTreeMap::<ShardId, Kv>::new(), Vec::new());
+        let mut copies = BTreeMap::<ShardId, Kv>::new();
+        let mut majorities = Vec::new();
         for view in views {
-            let (is_lost, mut survivor) = (lost.contains(&view.role), None);
+            let is_lost = lost.contains(&view.role);
+            let mut survivor = None;
             // A working group may keep the only copy of a shard for one that is lost.
             if let Some(group) = view.role.group().filter(|_| !missing.is_empty())
                 && (is_lost || self.may_have_copies(group, &missing).await)
@@ -134,7 +136,8 @@ impl ClusterProcedures<'_> {
         {
             let query =
                 GroupQuery::Scan { shard: ShardId(u32::MAX), prefix: Bytes::new(), limit: 0 };
-            let (env, request) = (self.env(), Request::LocalRead(query));
+            let env = self.env();
+            let request = Request::LocalRead(query);
             let answer = query_server::<ShardKvMachine>(
                 &env,
                 server.id,

@@ -50,7 +50,8 @@ impl ClusterProcedures<'_> {
         let deadline = self.env().now() + self.retry_policy().deadline;
         let mut claimed_since = None;
         loop {
-            let (asked_at, view) = (self.env().now(), self.view(role).await);
+            let asked_at = self.env().now();
+            let view = self.view(role).await;
             claimed_since = view.leader().map(|_| claimed_since.unwrap_or(asked_at));
             let has_lasted = claimed_since.is_some_and(|at| asked_at.since(at) >= STEP_DOWN_TIME);
             if let Some(leader) = view.leader()

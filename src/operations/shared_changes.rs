@@ -164,7 +164,8 @@ impl ShardTail {
         }
         let first = self.changes.partition_point(|change| change.revision <= after);
         let changes = self.changes.range(first..).filter(|change| change.key.starts_with(prefix));
-        let (until, latest) = (self.until.max(after), self.latest.max(after));
+        let until = self.until.max(after);
+        let latest = self.latest.max(after);
         Some(Ok((
             asked_at,
             ChangePage::Changes { changes: changes.cloned().collect(), until, latest },

@@ -140,7 +140,8 @@ impl From<&ShardConfig> for ServiceStatus {
 
 impl From<GroupStatus> for ServiceStatus {
     fn from(status: GroupStatus) -> ServiceStatus {
-        let (incoming, outgoing) = (status.incoming.len(), status.frozen.len());
+        let incoming = status.incoming.len();
+        let outgoing = status.frozen.len();
         ServiceStatus::Group {
             config: status.config,
             owned: status.owned,
@@ -215,7 +216,8 @@ impl GroupView {
     /// Why the group serves no requests, as text that follows its name.
     pub fn outage(&self) -> Option<String> {
         if self.lacks_majority() {
-            let (replying, voters) = (self.replying_voters(), self.voters().len());
+            let replying = self.replying_voters();
+            let voters = self.voters().len();
             return Some(format!("has no majority: {replying} of {voters} servers reply"));
         }
         self.leader().is_none().then(|| "has no leader".into())

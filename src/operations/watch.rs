@@ -129,9 +129,11 @@ impl ChangeFeed {
     /// this call that it has no further change. If a shard does not answer, the call fails, so that
     /// the watcher can continue at another node.
     pub async fn next_item(&mut self, pace: WatchPace) -> Result<FeedItem, FeedError> {
-        let (start, shards) = (self.env.now(), self.contacts.len());
+        let start = self.env.now();
+        let shards = self.contacts.len();
         let turns = shards.div_ceil(MAX_POLLERS) as u32 - 1;
-        let (due, tuning) = (start + pace.progress, self.env.tuning());
+        let due = start + pace.progress;
+        let tuning = self.env.tuning();
         let silence = if bug!(tuning, procedures::SILENT_SHARD_AWAITED)
             || bug!(tuning, procedures::PROGRESS_WITHOUT_ANSWER)
         {
@@ -143,7 +145,8 @@ impl ChangeFeed {
             if let Some(event) = self.next_in_page() {
                 return Ok(FeedItem::Change(event));
             }
-            let (now, contacts) = (self.env.now(), || self.contacts.values());
+            let now = self.env.now();
+            let contacts = || self.contacts.values();
             if now >= due
                 && (contacts().all(|it| it.complete_at >= start)
                     || bug!(tuning, procedures::PROGRESS_WITHOUT_ANSWER))
@@ -302,7 +305,9 @@ impl ClusterProcedures<'_> {
             None => (0..count as u32).map(ShardId).collect(),
         };
         let contacts = shards.iter().map(|shard| (*shard, ShardContact::default())).collect();
-        let (env, masters, policy) = (self.env(), self.0.controller_servers(), self.retry_policy());
+        let env = self.env();
+        let masters = self.0.controller_servers();
+        let policy = self.retry_policy();
         let seat = Arc::new(cluster.shared_changes().seat((env, masters, policy), count));
         let parts = shards.chunks(shards.len().div_ceil(MAX_POLLERS));
         let pollers = parts.map(|shards| {
@@ -332,7 +337,8 @@ impl ClusterProcedures<'_> {
         shards: &[ShardId],
         from: Option<&[u64]>,
     ) -> Result<ShardPoller, FeedError> {
-        let (mut positions, mut clerk) = (VecDeque::new(), self.clerk());
+        let mut positions = VecDeque::new();
+        let mut clerk = self.clerk();
         for &shard in shards {
             let after = from.map(|from| from[shard.0 as usize]);
             let page = match clerk.changes(shard, prefix.clone(), after.unwrap_or(u64::MAX)).await {

@@ -47,8 +47,10 @@ impl<S: Display> TransferLog<S> {
     }
 
     fn write(&self, env: &Env, state: &str) {
-        let (subject, seconds) = (&self.subject, env.now().since(self.started).as_secs_f64());
-        let (size, rate) = (Size(self.bytes as f64), Size(self.bytes as f64 / seconds.max(1e-3)));
+        let subject = &self.subject;
+        let seconds = env.now().since(self.started).as_secs_f64();
+        let size = Size(self.bytes as f64);
+        let rate = Size(self.bytes as f64 / seconds.max(1e-3));
         env.log_transfer(format_args!("{subject}: {state}, {size} in {seconds:.1} s ({rate}/s)"));
     }
 }

@@ -190,7 +190,8 @@ impl Raft {
             config,
         };
         raft.reset_election_timer();
-        let (snapshot, last) = (raft.persistent.snapshot.last, raft.last_log());
+        let snapshot = raft.persistent.snapshot.last;
+        let last = raft.last_log();
         raft.output.emit(Event::Recovered {
             term: hard_state.term,
             vote: hard_state.vote,

@@ -48,7 +48,8 @@ impl Raft {
 
     /// Requests the votes of the servers that have not replied.
     fn request_votes(&mut self) {
-        let (term, last_log) = (self.term(), self.last_log());
+        let term = self.term();
+        let last_log = self.last_log();
         let request = RequestVote { term, last_log, transfer: self.candidate.by_transfer };
         // A request implies the candidate's vote for itself.
         let promise = self.promise_own_vote();

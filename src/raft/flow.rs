@@ -33,7 +33,8 @@ impl Raft {
         if self.leader.reads.begin_round() {
             self.broadcast_heartbeat();
         }
-        let (last, window) = (self.last_log().index, self.config.max_inflight);
+        let last = self.last_log().index;
+        let window = self.config.max_inflight;
         let is_behind = |progress: &Progress| {
             progress.next_index <= last || self.needs_snapshot(progress.next_index)
         };
@@ -49,7 +50,8 @@ impl Raft {
     }
 
     fn can_send(&self, peer: NodeId, progress: &Progress) -> bool {
-        let (most, link) = (self.config.max_inflight, self.links.get(&peer));
+        let most = self.config.max_inflight;
+        let link = self.links.get(&peer);
         progress.can_send(link.map_or(most, |link| link.window(progress.match_index, most)))
     }
 

@@ -45,13 +45,16 @@ impl Log {
     /// # Panics
     /// If the entries do not follow `start` without a gap.
     pub fn restore(start: EntryId, entries: Vec<Entry>) -> Log {
-        let (mut last, mut totals) = (start.index, VecDeque::from([0]));
+        let mut last = start.index;
+        let mut totals = VecDeque::from([0]);
         for entry in &entries {
             last = last.next();
             assert_eq!(entry.id.index, last, "the log on the disk has a gap");
             totals.push_back(totals[totals.len() - 1] + memory_of(entry));
         }
-        let (durable, next_to_write, last_written) = (last, last.next(), last);
+        let durable = last;
+        let next_to_write = last.next();
+        let last_written = last;
         let last = entries.last().map_or(start, |entry| entry.id);
         Log { start, last, entries: entries.into(), totals, durable, next_to_write, last_written }
     }
@@ -167,7 +170,8 @@ impl Log {
     /// If the entry does not directly follow the last one, or if its term is older. Both would
     /// break Log Matching.
     pub fn append(&mut self, entry: Entry) {
-        let (id, last) = (entry.id, self.last());
+        let id = entry.id;
+        let last = self.last();
         assert_eq!(id.index, last.index.next(), "entry {id} leaves a gap after {last}");
         assert!(id.term >= last.term, "entry {id} is of an older term than {last}");
         self.totals.push_back(self.totals[self.entries.len()] + memory_of(&entry));

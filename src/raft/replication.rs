@@ -265,7 +265,8 @@ impl Raft {
     /// conflicts. A late request must not remove entries that a later request has already appended.
     fn append_entries(&mut self, entries: Vec<Entry>) {
         for entry in entries {
-            let (log, index) = (&self.persistent.log, entry.id.index);
+            let log = &self.persistent.log;
+            let index = entry.id.index;
             let is_present = log.contains(entry.id) && !bug!(self, AeTruncatesAlways);
             if index <= log.last_compacted().index || is_present {
                 continue;

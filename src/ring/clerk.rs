@@ -78,7 +78,8 @@ impl RingClerk {
     /// A client that may contact these nodes.
     pub fn new(env: Env, nodes: Vec<NodeId>) -> RingClerk {
         let rng = env.rng(&format!("ring clerk {}", env.next_id_in_boot()));
-        let (contacts, rng) = (Arc::default(), Arc::new(Mutex::new(rng)));
+        let contacts = Arc::default();
+        let rng = Arc::new(Mutex::new(rng));
         RingClerk {
             env,
             nodes,
@@ -211,7 +212,8 @@ impl RingClerk {
     /// All nodes again and again, in a random order that spreads the load.
     fn nodes_in_turn(&mut self, key: &[u8], writes: bool) -> impl Iterator<Item = NodeId> + use<> {
         lock(&self.rng).shuffle(&mut self.nodes);
-        let (now, homes) = (self.env.now(), self.view.as_ref().map(|view| view.homes(key)));
+        let now = self.env.now();
+        let homes = self.view.as_ref().map(|view| view.homes(key));
         let mut contacts = lock(&self.contacts);
         let mut ranked = Vec::from_iter(self.nodes.iter().map(|&node| {
             let contact = contacts.entry(node).or_default();
@@ -306,7 +308,8 @@ impl RingClerk {
         let Some(body) = request.encode() else {
             return Some(ClerkAnswer::Plain(RingReply::Failed(RingError::TooLarge)));
         };
-        let (now, end) = (self.env.now(), deadline + self.overtime);
+        let now = self.env.now();
+        let end = deadline + self.overtime;
         // On a slower link, the largest value may use all of the overtime.
         let is_restore = matches!(request, ClerkRequest::Restore(..));
         let slowness = if self.overtime.is_zero() || is_restore { 1 } else { 4 };

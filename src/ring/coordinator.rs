@@ -124,9 +124,11 @@ impl RingNode {
     }
 
     fn new_call(&self, requester: Requester, key: Bytes, quorums: Quorums) -> Box<QuorumCall> {
-        let (homes, deadline) = (Homes::default(), self.now + self.config.timeout);
+        let homes = Homes::default();
+        let deadline = self.now + self.config.timeout;
         let (asked, answered, read) = Default::default();
-        let (requester, asked_at) = (Some(requester), self.now);
+        let requester = Some(requester);
+        let asked_at = self.now;
         let call = QuorumCall {
             key,
             quorums,
@@ -326,7 +328,8 @@ impl RingNode {
             self.reply(requester, RingReply::Failed(error));
         }
         let Some(ReadReplies { merged, digests, generations }) = call.read else { return };
-        let (key, digest) = (call.key.clone(), merged.digest(&call.key));
+        let key = call.key.clone();
+        let digest = merged.digest(&call.key);
         let merged = if bug!(self, ReadRepairPrunes) { merged.without_history() } else { merged };
         for &home in call.homes.all() {
             if digests.get(&home).is_none_or(|theirs| *theirs == digest) {
@@ -337,9 +340,10 @@ impl RingNode {
                 self.deliver(home, &key, StoreReason::ReadRepair);
                 self.advance_transfer(home);
             } else if self.may_send(home, Cargo::ReadRepair(digest), merged.size()) {
-                let (reason, generation) =
-                    (StoreReason::ReadRepair, generations.get(&home).copied());
-                let (key, object) = (key.clone(), merged.clone());
+                let reason = StoreReason::ReadRepair;
+                let generation = generations.get(&home).copied();
+                let key = key.clone();
+                let object = merged.clone();
                 self.send(home, RingMessage::Store { reason, generation, key, object });
             }
         }

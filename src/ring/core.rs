@@ -190,7 +190,8 @@ impl RingNode {
 
     pub(super) fn step_with(&mut self, now: Time, step: impl FnOnce(&mut RingNode)) {
         self.now = now;
-        let (me, checked) = (self.config.me, self.outbox.ready.outputs.len());
+        let me = self.config.me;
+        let checked = self.outbox.ready.outputs.len();
         step(self);
         // A coordinator treats its own replica like any other.
         let is_local = |output: &mut Output| matches!(output, Output::Message(to, _) if *to == me);
@@ -419,7 +420,8 @@ impl RingNode {
 
     /// Adds what `other` has seen to the object of a key.
     pub(super) fn merge(&mut self, key: &Bytes, other: &Object) {
-        let (stored, absent) = (self.store.get(key), Object::default());
+        let stored = self.store.get(key);
+        let absent = Object::default();
         let before = stored.as_ref().map_or(&absent, |stored| &stored.object);
         let mut object = before.clone();
         Versioning { config: &self.config, key }.merge(&mut object, other);
@@ -472,7 +474,8 @@ impl RingNode {
             let [was_hint, is_hint] =
                 [&old, &self.view].map(|view| !view.homes(key).contains(self.config.me));
             if was_hint != is_hint {
-                let (key, values) = (key.clone(), object.values());
+                let key = key.clone();
+                let values = object.values();
                 self.outbox.ready.events.push(RingEvent::Rehomed { key, values, is_hint });
             }
         }
@@ -502,7 +505,8 @@ impl RingNode {
     }
 
     fn address(&self, to: NodeId, message: RingMessage) -> Output {
-        let (view, generation) = (self.view.digest(), self.generations[&self.config.me]);
+        let view = self.view.digest();
+        let generation = self.generations[&self.config.me];
         Output::Message(to, Envelope { view, generation, message })
     }
 
@@ -526,8 +530,8 @@ impl RingNode {
         let Some(object) = self.store.get(key).map(|stored| stored.into_owned().object) else {
             return 0;
         };
-        let (size, generation) =
-            (key.len() as u64 + object.size(), self.generations.get(&to).copied());
+        let size = key.len() as u64 + object.size();
+        let generation = self.generations.get(&to).copied();
         if let StoreReason::Write(id) = reason
             && !self.may_send(to, Cargo::Request(id), size)
         {

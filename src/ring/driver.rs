@@ -136,7 +136,8 @@ impl RingDriver {
         inputs: &mut Vec<DriverInput>,
         observer: &RingObserver,
     ) -> Result<(), DriverEnd> {
-        let (now, shared) = (self.env.now(), self.server.node.clone());
+        let now = self.env.now();
+        let shared = self.server.node.clone();
         let mut node = lock(&shared);
         if let Some(read) = self.server.wall_clock.get() {
             node.set_wall_clock(read());

@@ -125,7 +125,8 @@ impl RingNode {
         }
         self.evict_handoffs_to_the_dead();
         let dead = Vec::from_iter(self.view.members().filter(|node| self.is_dead(*node)));
-        let (window, me) = (&mut self.handoffs, self.config.me);
+        let window = &mut self.handoffs;
+        let me = self.config.me;
         let search = window.search.take().unwrap_or_else(|| {
             window.searches = (window.searches + 1) % THOROUGH_EVERY;
             let skips_dead =
@@ -134,7 +135,8 @@ impl RingNode {
             let finds_copies = std::mem::take(&mut window.lacks_copies);
             HandoffSearch { next: 0, finds_copies, skips_dead }
         });
-        let (rest, mut previous) = ((search.next, u64::MAX), None);
+        let rest = (search.next, u64::MAX);
+        let mut previous = None;
         for cell in self.store.cells.overlapping(rest) {
             let homes = receivers(&cell.homes, me, search.finds_copies);
             if search.skips_dead && homes.iter().any(|home| dead.contains(home)) {
@@ -168,7 +170,8 @@ impl RingNode {
 
     /// The keys that this node still has to hand off: about that many, if the window lacks some.
     pub(super) fn handoff_count(&self) -> u64 {
-        let (window, in_window) = (&self.handoffs, self.handoffs.waiting.len() as u64);
+        let window = &self.handoffs;
+        let in_window = self.handoffs.waiting.len() as u64;
         if window.has_all() {
             return in_window;
         }

@@ -145,7 +145,8 @@ impl RingNode {
     }
 
     pub(super) fn advance_move(&mut self) {
-        let (me, own) = (self.config.me, self.own_row());
+        let me = self.config.me;
+        let own = self.own_row();
         let is_in_charge = |mover: &NodeId| match self.view.is_removed(*mover) {
             true => self.view.members().next() == Some(me),
             false => *mover == me,

@@ -71,7 +71,8 @@ async fn empty_refused_disk(
     owner: &str,
     on_emptied: &(dyn Fn() + Send + Sync),
 ) -> Result<(), labrpc::DiskError> {
-    let (disk, mut logs) = (env.disk(), BTreeMap::new());
+    let disk = env.disk();
+    let mut logs = BTreeMap::new();
     let names = disk.list().await?;
     for name in names.iter().filter(|name| name.starts_with("log-")) {
         logs.insert(name.clone(), disk.read(name).await?);
@@ -102,7 +103,8 @@ impl OperatedRing for ShardlabRing {
         let config = RingConfig { bug, ..config(env.id(), &knobs, servers) };
         Box::pin(async move {
             let observer = Box::new(move |event| observer(step(event)));
-            let (owner, engine) = (RingLog::owner("the ring", &config), engine(&env));
+            let owner = RingLog::owner("the ring", &config);
+            let engine = engine(&env);
             let is_on_disk = engine.kind == EngineKind::Disk;
             empty_refused_disk(&env, &owner, &*on_emptied)
                 .await
@@ -112,7 +114,8 @@ impl OperatedRing for ShardlabRing {
             let server = RingServer::launch(start, observer).await?;
             if is_on_disk && env.boot().0 > 1 {
                 // An operator scrubs, or else damage to a key that no client uses would stay.
-                let (pause, server) = (env.sleep(Duration::from_secs(3)), server.clone());
+                let pause = env.sleep(Duration::from_secs(3));
+                let server = server.clone();
                 env.spawn(async move {
                     pause.await;
                     server.scrub(u64::MAX, |_| {}).await;

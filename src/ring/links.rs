@@ -78,7 +78,8 @@ impl RingNode {
     }
 
     pub(super) fn track(&mut self, to: NodeId, cargo: Cargo, grace: Duration) {
-        let (now, id) = (self.now, self.new_id());
+        let now = self.now;
+        let id = self.new_id();
         let link = self.links.entry(to).or_insert_with(|| {
             let (in_flight, passed) = Default::default();
             PeerLink { in_flight, passed, progress_at: now, next_probe: now }
@@ -127,7 +128,8 @@ impl RingNode {
 
     /// The peer has received a message that was sent after this id was chosen.
     pub(super) fn on_link_progress(&mut self, from: NodeId, id: u64) {
-        let (now, is_of_this_boot) = (self.now, id <= self.first_id + self.ids_used);
+        let now = self.now;
+        let is_of_this_boot = id <= self.first_id + self.ids_used;
         let Some(link) = self.links.get_mut(&from).filter(|_| is_of_this_boot) else { return };
         link.progress_at = now;
         link.in_flight.retain(|cargo, message| {

@@ -45,7 +45,8 @@ pub struct Member {
 impl Member {
     /// A member with which a ring begins.
     pub fn seed(zone: u32, virtual_nodes: u32) -> Member {
-        let (target, ranges) = (virtual_nodes, BTreeMap::new());
+        let target = virtual_nodes;
+        let ranges = BTreeMap::new();
         Member { version: 0, virtual_nodes, target, zone, has_left: false, ranges }
     }
 
@@ -162,7 +163,8 @@ impl RingView {
             return Homes { all: only.homes(position), by_placement: Vec::new() };
         }
         let by_placement = Vec::from_iter(self.placements.iter().map(|it| it.homes(position)));
-        let (mut all, mut seen) = (by_placement.concat(), BTreeSet::new());
+        let mut all = by_placement.concat();
+        let mut seen = BTreeSet::new();
         all.retain(|node| seen.insert(*node) && !self.is_removed(*node));
         Homes { all, by_placement }
     }
@@ -182,7 +184,8 @@ impl RingView {
     /// The share of all keys for which `nodes` include `count` homes of some placement.
     pub(super) fn share_with_homes(&self, nodes: &BTreeSet<NodeId>, count: usize) -> f64 {
         let borders = self.placements.iter().flat_map(Placement::circle).map(|it| it.0);
-        let (mut first, mut positions) = (0, 0);
+        let mut first = 0;
+        let mut positions = 0;
         for last in BTreeSet::from_iter(borders.chain([u64::MAX])) {
             let end = u128::from(last) + 1;
             if self.homes_at(last).most_among(nodes) >= count {

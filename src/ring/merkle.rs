@@ -102,7 +102,8 @@ fn borders(view: &RingView, position: u64) -> (u64, u64) {
 impl RingCells {
     /// Returns the cells that exist in this view too, and the others.
     pub fn adopt(cells: Vec<RingCell>, view: &RingView) -> (RingCells, Vec<RingCell>) {
-        let (mut kept, mut others) = (RingCells::default(), Vec::new());
+        let mut kept = RingCells::default();
+        let mut others = Vec::new();
         for cell in cells {
             if borders(view, cell.first) == (cell.first, cell.last) {
                 kept.0.insert(cell.last, RingCell { homes: view.homes_at(cell.first), ..cell });

@@ -181,7 +181,8 @@ impl RingNode {
 
     /// Adds a message to the latest packet of its kind for this peer, unless that becomes large.
     pub(super) fn pack(&self, packets: &mut Vec<OutgoingPacket>, to: NodeId, new: Envelope) {
-        let (kind, uses_packets) = (new.kind(), self.uses_packets(to));
+        let kind = new.kind();
+        let uses_packets = self.uses_packets(to);
         let size = shared_size(&new.message).filter(|_| uses_packets);
         if let Some(size) = size
             && let Some(open) = packets.iter_mut().rfind(|it| it.to == to && it.kind == kind)

@@ -104,7 +104,8 @@ impl Placement {
     pub fn homes(&self, position: u64) -> Vec<NodeId> {
         let count = self.config.n.min(self.nodes);
         let mut repeats_left = count.saturating_sub(self.zones);
-        let (mut homes, mut zones) = (Vec::with_capacity(count), Vec::with_capacity(count));
+        let mut homes = Vec::with_capacity(count);
+        let mut zones = Vec::with_capacity(count);
         for &VirtualNode { node, zone, .. } in self.clockwise(position) {
             if homes.len() == count {
                 break;

@@ -49,7 +49,8 @@ fn a_node_with_twice_the_weight_has_about_twice_the_keys() {
 #[test]
 fn a_join_moves_only_the_share_of_the_new_node() {
     for count in 4..=30 {
-        let (before, after) = (homes(&members(count - 1, 1)), homes(&members(count, 1)));
+        let before = homes(&members(count - 1, 1));
+        let after = homes(&members(count, 1));
         let pairs = before.iter().zip(&after);
         let added = pairs.flat_map(|(old, new)| new.iter().filter(|home| !old.contains(home)));
         let added: Vec<&NodeId> = added.collect();

@@ -125,7 +125,8 @@ impl RingNode {
         let after = after.filter(|after| after >= prefix);
         let from = after.map_or(Bound::Included(prefix.clone()), Bound::Excluded);
         let mut all = self.store.objects(from).take_while(|(key, _)| key.starts_with(prefix));
-        let (mut objects, mut bytes) = (Vec::new(), 0);
+        let mut objects = Vec::new();
+        let mut bytes = 0;
         while objects.len() < settings::PAGE_ITEMS.limit(&self.tuning, PAGE_KEYS)
             && bytes < PAGE_BYTES
             && let Some((key, object)) = all.next()
@@ -162,8 +163,11 @@ impl RingNode {
         if self.view.homes(&write.key).contains(self.config.me) {
             return self.coordinate_write(Requester::Client(number), write);
         }
-        let (id, sent_at, deadline) = (self.new_id(), self.now, self.now + self.config.timeout);
-        let (coordinator, overtime) = (None, Duration::ZERO);
+        let id = self.new_id();
+        let sent_at = self.now;
+        let deadline = self.now + self.config.timeout;
+        let coordinator = None;
+        let overtime = Duration::ZERO;
         self.forward(
             id,
             ForwardedWrite { number, write, coordinator, sent_at, deadline, overtime },
@@ -194,8 +198,8 @@ impl RingNode {
     pub(super) fn retry_forwarded_writes(&mut self) {
         for (id, mut forwarded) in std::mem::take(&mut self.forwarded) {
             let client = Requester::Client(forwarded.number);
-            let (due, is_sent) =
-                (forwarded.sent_at + self.config.retry, forwarded.coordinator.is_some());
+            let due = forwarded.sent_at + self.config.retry;
+            let is_sent = forwarded.coordinator.is_some();
             if self.now < due {
                 self.next_retry = self.next_retry.min(due);
                 self.forwarded.insert(id, forwarded);

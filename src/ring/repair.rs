@@ -88,7 +88,8 @@ impl RingNode {
 
     /// The cells of which both nodes are homes.
     fn shared_cells(&self, peer: NodeId, positions: (u64, u64)) -> impl Iterator<Item = &RingCell> {
-        let (me, cells) = (self.config.me, self.store.cells.overlapping(positions));
+        let me = self.config.me;
+        let cells = self.store.cells.overlapping(positions);
         cells.filter(move |cell| peer != me && cell.homes.contains(peer) && cell.homes.contains(me))
     }
 

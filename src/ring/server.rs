@@ -50,7 +50,8 @@ impl RingServer {
         config: RingConfig,
         observer: RingObserver,
     ) -> Result<RingServer, String> {
-        let (owner, engine) = (RingLog::owner(ring, &config), EngineConfig::default());
+        let owner = RingLog::owner(ring, &config);
+        let engine = EngineConfig::default();
         let start = RingStart { env, owner, config: config.into(), engine, has_mirror: true };
         RingServer::launch(start, observer).await
     }
@@ -77,7 +78,8 @@ impl RingServer {
         let (node, storage) = start.recover().boxed().await?;
         let (wall_clock, files) = Default::default();
         let server = RingServer { node: Arc::new(Mutex::new(node)), wall_clock, files };
-        let (running, driver) = (server.clone(), server.open(&start.env, storage));
+        let running = server.clone();
+        let driver = server.open(&start.env, storage);
         start.env.clone().spawn(async move {
             let Err(why) = running.run(&start, driver, observer).await;
             start.env.halt(&why).await;
@@ -86,7 +88,8 @@ impl RingServer {
     }
 
     fn open(&self, env: &Env, storage: RingStorage) -> (RingDriver, oneshot::Sender<()>) {
-        let ((damage, reports), (open, closed)) = (mpsc::unbounded(), oneshot::channel());
+        let (damage, reports) = mpsc::unbounded();
+        let (open, closed) = oneshot::channel();
         let checkpoints = storage.checkpoints.clone();
         *lock(&self.files) = Some(OpenFiles { checkpoints, damage, closed: closed.shared() });
         (RingDriver::new(env, self.clone(), storage, reports), open)

@@ -81,7 +81,8 @@ impl RingNode {
     /// What this node knows about the ring.
     pub fn status(&self) -> RingStatus {
         let members = self.view.table().iter().map(|(&node, row)| {
-            let (row, load) = (row.clone(), self.loads.reports.get(&node).cloned());
+            let row = row.clone();
+            let load = self.loads.reports.get(&node).cloned();
             let merkle_root = self.range_digest(node, KeyRange::ROOT).sum;
             (node, MemberStatus { row, is_dead: self.is_dead(node), load, merkle_root })
         });
@@ -91,7 +92,8 @@ impl RingNode {
 
     /// Measures the load of this node, and passes it to some of the other members.
     pub(super) fn report_load(&mut self, mut others: Vec<NodeId>) {
-        let (hints, cells) = (self.handoff_count(), &self.store.cells);
+        let hints = self.handoff_count();
+        let cells = &self.store.cells;
         let tombstones = cells.iter().map(|cell| cell.tombstones).sum();
         let own =
             NodeLoad { age: 0, ranges: self.loads.measure(self.now, cells), hints, tombstones };

@@ -202,7 +202,8 @@ impl ObjectStore {
         let row = self.objects.entry(key);
         let epoch = epoch.or(row.as_ref().and_then(|old| old.epoch));
         let new = StoredObject { digest: new.digest(key), object: new, epoch };
-        let (summary, old) = (new.summary(key), row.replace(new));
+        let summary = new.summary(key);
+        let old = row.replace(new);
         self.summarize(view, key, [old.as_ref().map(|old| old.summary(key)), Some(summary)]);
         old.map(|old| old.object).unwrap_or_default()
     }

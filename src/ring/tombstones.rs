@@ -64,7 +64,8 @@ impl RingNode {
             return true;
         }
         // Bulk data can take longer than any generation lasts. Only its own key matters to it.
-        let (own, past) = (position(key), self.past_generations.iter().rev());
+        let own = position(key);
+        let past = self.past_generations.iter().rev();
         (object.size() >= LARGE_MESSAGE || self.expected_from(key).is_some())
             && past
                 .take_while(|(_, removed)| *removed != own)
@@ -115,7 +116,8 @@ impl RingNode {
         if members.iter().any(|node| self.is_dead(*node)) && !bug!(self, ReapedByTime) {
             return None;
         }
-        let (mut tombstones, mut bytes) = (Vec::new(), 0);
+        let mut tombstones = Vec::new();
+        let mut bytes = 0;
         for key in keys.take(PINS.div_ceil(members.len().max(1))) {
             let tombstone = self.store.object(&key);
             bytes += key.len() as u64 + tombstone.size();
@@ -129,7 +131,8 @@ impl RingNode {
                 break;
             }
         }
-        let (id, deadline) = (self.new_id(), self.now + self.config.timeout);
+        let id = self.new_id();
+        let deadline = self.now + self.config.timeout;
         let (receipts, confirmed) = Default::default();
         Some(Collection { id, tombstones, deadline, members, receipts, confirmed })
     }
@@ -168,7 +171,8 @@ impl RingNode {
         if !self.count_pin() {
             return;
         }
-        let (receipt, until) = (self.new_id(), self.now + self.config.timeout);
+        let receipt = self.new_id();
+        let until = self.now + self.config.timeout;
         for (key, tombstone) in tombstones {
             self.merge(&key, &tombstone);
             self.pins.insert(key, TombstonePin { collection: id, receipt, until });

@@ -164,7 +164,9 @@ impl RingNode {
 
     /// Returns whether there was something to offer.
     fn send_offer(&mut self, to: NodeId, transfer: &mut ObjectTransfer) -> bool {
-        let (mut offer, mut keys, mut bytes) = (BTreeMap::new(), Vec::new(), 0);
+        let mut offer = BTreeMap::new();
+        let mut keys = Vec::new();
+        let mut bytes = 0;
         while bytes < OFFER_BYTES
             && (keys.len() < OFFER_KEYS || bytes < transfer.pace.piece())
             && keys.len() < 8 * OFFER_KEYS
@@ -227,7 +229,8 @@ impl RingNode {
 
     /// Renews the budgets, and forgets the transfers that have ended, in both directions.
     pub(super) fn begin_transfer_round(&mut self) {
-        let (now, timeout) = (self.now, self.config.timeout);
+        let now = self.now;
+        let timeout = self.config.timeout;
         self.unoffered_bytes =
             if self.handoffs.waiting.len() < OFFER_KEYS { 0 } else { LARGE_MESSAGE };
         if self.transfers.is_empty() && self.expected.is_empty() {
@@ -263,7 +266,9 @@ impl RingNode {
         let waits = range == KeyRange::PATIENT_OFFER
             && self.receiving_from.iter().any(may_send_writes)
             && self.now < self.quiet_at + LONGEST_DELAY;
-        let (now, mut present, mut wanted) = (self.now, Vec::new(), Vec::new());
+        let now = self.now;
+        let mut present = Vec::new();
+        let mut wanted = Vec::new();
         for (key, digest) in keys.into_iter().map(|(key, inverted)| (key, !inverted)) {
             if self.store.digest(&key) == Some(digest) {
                 present.push((key, digest));

@@ -24,7 +24,8 @@ fn the_siblings_are_exactly_the_writes_that_no_other_write_has_seen() {
         // Reads and messages can be arbitrarily old.
         let mut earlier = vec![Modeled::default()];
         for step in 0..40 {
-            let (other, at) = (rng.pick(&earlier).clone(), rng.below(3));
+            let other = rng.pick(&earlier).clone();
+            let at = rng.below(3);
             let replica = &mut replicas[at as usize];
             if rng.chance(500_000) {
                 let actor = Actor { node: NodeId(at as u32), epoch: 0 };
@@ -52,7 +53,8 @@ fn the_siblings_are_exactly_the_writes_that_no_other_write_has_seen() {
 #[test]
 fn a_token_is_good_only_unchanged_and_for_its_key() {
     let config = RingConfig::new(NodeId(1), MemberTable::new());
-    let (mut object, actor) = (Object::default(), Actor { node: NodeId(1), epoch: 7 });
+    let mut object = Object::default();
+    let actor = Actor { node: NodeId(1), epoch: 7 };
     let versioning = Versioning { config: &config, key: b"k" };
     versioning.update(&mut object, &CausalContext::default(), (actor, 0), None);
     let token = object.context.to_token(b"k");

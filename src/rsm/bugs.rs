@@ -6,9 +6,9 @@
 use super::machine::StateMachine;
 use super::replica::Replica;
 use super::sessions::ApplyOutcome;
-use labrpc::Index;
 use crate::bug_macros::bugs;
 use crate::raft::bugs as raft;
+use labrpc::Index;
 
 bugs! { ($) rsm OF_REQUESTS
     // Sessions.

@@ -4,8 +4,8 @@
 //! deadline passes, the clerk reports whether the command *may* have been executed; it never
 //! guesses.
 
-pub(crate) mod out_of_space;
 mod large_request;
+pub(crate) mod out_of_space;
 
 use super::bugs::{Bug, bug};
 use super::machine::{StateMachine, TooLarge};
@@ -366,7 +366,8 @@ impl<M: StateMachine> ServiceClerk<M> {
         // After the first attempt the outcome is unknown, even if all servers reject the request:
         // the network may deliver a duplicate to a server that leads by then.
         let mut was_sent = false;
-        let (mut failed_servers, mut backoff_factor) = (0, 1);
+        let mut failed_servers = 0;
+        let mut backoff_factor = 1;
         // The servers that gave no valid response in this round. Other servers may still name one
         // of them as the leader, and a removed server may do so for a long time.
         let mut silent_servers = Vec::new();

@@ -50,7 +50,8 @@ impl EngineConfig {
 
 impl Default for EngineConfig {
     fn default() -> EngineConfig {
-        let (cache_bytes, buffer_bytes) = (128 << 20, 32 << 20);
+        let cache_bytes = 128 << 20;
+        let buffer_bytes = 32 << 20;
         EngineConfig { kind: EngineKind::Memory, cache_bytes, buffer_bytes, transfer_rate: None }
     }
 }

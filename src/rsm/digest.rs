@@ -99,9 +99,12 @@ impl AppendableDigest {
 
     /// The powers for a block, each as four signed digits of 16 bits; and `BASE^BLOCK`.
     const DIGITS: ([[i16; AppendableDigest::BLOCK]; 4], u64) = {
-        let (mut digits, mut power, mut done) = ([[0; Self::BLOCK]; 4], 1, 0);
+        let mut digits = [[0; Self::BLOCK]; 4];
+        let mut power = 1;
+        let mut done = 0;
         while done < Self::BLOCK {
-            let (mut rest, mut digit) = (power as i64, 0);
+            let mut rest = power as i64;
+            let mut digit = 0;
             while digit < 4 {
                 digits[digit][Self::BLOCK - 1 - done] = rest as i16;
                 (rest, digit) = ((rest - rest as i16 as i64) >> 16, digit + 1);

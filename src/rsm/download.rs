@@ -88,7 +88,8 @@ impl Download {
     }
 
     fn advance(&mut self, chunk: &ExportedChunk, asked_at: Time) {
-        let (index, size) = (chunk.snapshot.last.index, chunk.data.len() as u64);
+        let index = chunk.snapshot.last.index;
+        let size = chunk.data.len() as u64;
         self.next = Some((index, chunk.offset + size));
         if size >= SMALLEST_PIECE {
             self.pace.measure(size, self.env.now().since(asked_at), ATTEMPT_TIMEOUT);
@@ -109,8 +110,8 @@ impl Download {
     }
 
     async fn ask(&self, request: &Request<(), ()>) -> Option<Response<(), ()>> {
-        let (server, request) =
-            (self.servers[self.server], labgob::encode(request).expect("it is small"));
+        let server = self.servers[self.server];
+        let request = labgob::encode(request).expect("it is small");
         // The patience must suffice for a second request, and then for other servers.
         let timeout = self.pace.timeout().min(self.patience / 4).max(ATTEMPT_TIMEOUT);
         let mut call = self.env.start_call(server, EXPORT, request, self.env.now() + timeout);

@@ -284,7 +284,8 @@ fn observer(tell: ServiceObserver) -> Observer {
         Observation::Applied {
             index, term, payload: Payload::Membership(members), digest, ..
         } => {
-            let (term, members) = (Some(term), Members::from(members.clone()));
+            let term = Some(term);
+            let members = Members::from(members.clone());
             tell.notify(ServiceEvent::Reconfigured { index, term, members: &members, digest });
         }
         Observation::Applied { index, term, payload, executed, digest } => {

@@ -98,7 +98,8 @@ impl Server {
         let ServerParts { raft, options, service: config, settings, reconciler } = parts;
         let raft = raft::Config { snapshots_are_equal: M::HAS_EQUAL_SNAPSHOTS, ..raft };
         let has_lease = raft.lease.is_some();
-        let (knows_members, chunk) = (!raft.membership.voters.is_empty(), raft.chunk);
+        let knows_members = !raft.membership.voters.is_empty();
+        let chunk = raft.chunk;
         let (node, storage, initial) = Storage::boot(&env, (raft, options), config).await?;
         let diverted = Diverted::default();
         let driver: Driver<M> = Driver {
@@ -363,7 +364,8 @@ impl<M: StateMachine> Driver<M> {
             && self.node.view().last.index == self.replica.applied()
         {
             // Compute the reply that the client would get after the commit, on a copy of the state.
-            let (applied, state) = (self.replica.applied(), self.replica.snapshot());
+            let applied = self.replica.applied();
+            let state = self.replica.snapshot();
             let settings = self.replica.settings().clone();
             let copy = Replica::<M>::restore(self.config, settings, applied, &state);
             let outcome = copy.expect("it is a snapshot").apply(applied.next(), &command);
@@ -401,7 +403,8 @@ impl<M: StateMachine> Driver<M> {
     // --- the log
 
     fn poll_deliveries(&mut self, context: &mut Context<'_>) -> Result<bool, StopReason> {
-        let (before, mut bytes) = (self.replica.applied(), 0);
+        let before = self.replica.applied();
+        let mut bytes = 0;
         while !self.node.has_no_delivery()
             && self.has_room_for_changes()
             && let Poll::Ready(delivery) = self.node.poll_deliver(context)
@@ -446,7 +449,8 @@ impl<M: StateMachine> Driver<M> {
             digest: replica.digest(),
         });
         if let (Some(command), ApplyOutcome::Refused(_)) = (command, &outcome) {
-            let (index, request) = (id.index, command);
+            let index = id.index;
+            let request = command;
             self.observe(|_| Observation::Refused { index, request, is_query: false });
         }
         self.reply_up_to(id.index, |term| term == id.term, &outcome);

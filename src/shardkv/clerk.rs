@@ -409,7 +409,8 @@ impl Clerk {
             _ = self.refresh_config(self.controller_deadline(half)).await;
         }
         loop {
-            let (now, policy) = (self.env.now(), self.retry_policy);
+            let now = self.env.now();
+            let policy = self.retry_policy;
             if now >= deadline {
                 self.config_is_doubtful = true;
                 return Err(if may_be_executed { Failure::Unknown } else { Failure::Unavailable });

@@ -40,11 +40,13 @@ impl ShardKv {
             return false;
         }
         let previous = self.set_current(next.clone());
-        let (group, config) = (self.config.group.0, next.num.0);
+        let group = self.config.group.0;
+        let config = next.num.0;
         let owners = next.shards.iter().map(|owner| owner.map(|group| group.0)).collect();
         self.events.push(Event::ConfigAdopted { group, config, owners });
         for shard in (0..next.shards.len() as u32).map(ShardId) {
-            let (old_owner, new_owner) = (previous.owner(shard), next.owner(shard));
+            let old_owner = previous.owner(shard);
+            let new_owner = next.owner(shard);
             if old_owner == new_owner {
                 bug!(self, KeptShardFrozen => self.freeze(shard, new_owner));
                 continue;
@@ -167,7 +169,8 @@ impl ShardKv {
             }
             // The source may run another version. It still has its copy, so fetch the shard again.
             Err(Malformed) => {
-                let (from, frozen) = (incoming.source.group.0, incoming.source.config.0);
+                let from = incoming.source.group.0;
+                let frozen = incoming.source.config.0;
                 self.emit(shard, ShardChange::Unreadable { from, frozen });
                 self.receive(shard, Some(incoming.source));
             }
@@ -190,12 +193,14 @@ impl ShardKv {
     }
 
     fn emit(&mut self, shard: ShardId, change: ShardChange) {
-        let (group, config) = (self.config.group.0, self.current.num.0);
+        let group = self.config.group.0;
+        let config = self.current.num.0;
         self.events.push(Event::Shard { group, shard: shard.0, config, change });
     }
 
     fn emit_deleted(&mut self, shard: ShardId, config: ConfigNum) {
-        let (group, change) = (self.config.group.0, ShardChange::Deleted);
+        let group = self.config.group.0;
+        let change = ShardChange::Deleted;
         self.events.push(Event::Shard { group, shard: shard.0, config: config.0, change });
     }
 }

@@ -215,7 +215,8 @@ impl StateMachine for ShardKv {
                 self.pull((*shard, *config), *offset, *max_bytes)
             }
             GroupQuery::ScanAfter { shard, prefix, after, limit } => {
-                let (prefix, after) = (prefix.clone(), after.clone());
+                let prefix = prefix.clone();
+                let after = after.clone();
                 self.read(*shard, &kv::KvQuery::ScanAfter { prefix, after, limit: *limit })
             }
             GroupQuery::Batch(batch) => self.read_batch(&of_query(batch)),

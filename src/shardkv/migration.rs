@@ -147,7 +147,8 @@ impl Completed {
         clerk: &ServiceClerk<M>,
         command: GroupCommand,
     ) -> Completed {
-        let (leader, round_trip) = (clerk.presumed_leader(), clerk.round_trip());
+        let leader = clerk.presumed_leader();
+        let round_trip = clerk.round_trip();
         Completed { task, group, leader, command, round_trip }
     }
 }
@@ -243,7 +244,8 @@ impl Migration {
         num: ConfigNum,
         incoming: &[(ShardId, &ShardSource, u64)],
     ) {
-        let (mut fetches, piece) = (GroupLimit::new(self.timing.window), self.config.piece);
+        let mut fetches = GroupLimit::new(self.timing.window);
+        let piece = self.config.piece;
         // A large piece stays in the window once it is requested, so that it is not sent twice.
         for task in self.stages.keys().filter(|_| piece >= SMALLEST_PIECE) {
             if let Task::FetchPiece(shard, config, offset, source) = task
@@ -400,7 +402,8 @@ impl Migration {
                 })
             }
             Task::FetchPiece(shard, config, offset, source) => {
-                let (group, mut source) = (Some(source.group), self.fetch_client(source));
+                let group = Some(source.group);
+                let mut source = self.fetch_client(source);
                 let backoff = self.fetch_backoff(shard, config, offset);
                 Box::pin(async move {
                     if let Some(backoff) = backoff {
@@ -411,8 +414,9 @@ impl Migration {
                 })
             }
             Task::DeleteSource(shard, source) => {
-                let (group, config, mut source) =
-                    (Some(source.group), source.config, self.source_client(source));
+                let group = Some(source.group);
+                let config = source.config;
+                let mut source = self.source_client(source);
                 Box::pin(async move {
                     source.delete(shard).await;
                     let command = GroupCommand::ConfirmDeletion { shard, config };

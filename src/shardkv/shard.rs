@@ -52,7 +52,8 @@ pub struct Shard {
 impl Shard {
     /// A shard without keys or sessions, which a group gains in this configuration.
     pub fn new(shard: ShardId, since: ConfigNum) -> Shard {
-        let (kv, sessions) = (Kv::numbered(shard.0, since.0), Sessions::new(Default::default()));
+        let kv = Kv::numbered(shard.0, since.0);
+        let sessions = Sessions::new(Default::default());
         Shard { kv, sessions, receipts: Receipts::default(), since }
     }
 

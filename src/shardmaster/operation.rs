@@ -53,7 +53,8 @@ impl MasterCommand {
 }
 
 fn within(size: usize, limit: usize) -> Result<(), TooLarge> {
-    let (size, limit) = (size as u64, limit as u64);
+    let size = size as u64;
+    let limit = limit as u64;
     if size > limit { Err(TooLarge { size, limit }) } else { Ok(()) }
 }
 

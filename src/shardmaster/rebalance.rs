@@ -49,7 +49,8 @@ pub(super) fn assign(shards: &[Option<GroupId>], mut groups: Vec<GroupId>) -> Ve
         }
     }
     groups.sort_by_key(|group| Reverse(owned[group]));
-    let (share, larger_shares) = (shards.len() / groups.len(), shards.len() % groups.len());
+    let share = shards.len() / groups.len();
+    let larger_shares = shards.len() % groups.len();
     let ranked = groups.iter().enumerate();
     let mut capacity: BTreeMap<_, _> =
         ranked.map(|(rank, group)| (*group, share + usize::from(rank < larger_shares))).collect();

@@ -71,7 +71,12 @@ const AREAS: &[Area] = &[
         ..AROUND
     },
     Area {
-        places: &["src/compat/commands.rs", "src/compat/incarnation.rs", "src/compat/out_of_space.rs", "src/compat/ring_ids.rs"],
+        places: &[
+            "src/compat/commands.rs",
+            "src/compat/incarnation.rs",
+            "src/compat/out_of_space.rs",
+            "src/compat/ring_ids.rs",
+        ],
         may_name: &["labgob", "labrpc", "shardlab"],
         world: World::Pure,
         ..INSIDE

@@ -27,7 +27,8 @@ impl Excerpt {
         if let Some(place) = first_place(&violation.detail) {
             return Some(Excerpt::at(place, "the first place in the message above".into()));
         }
-        let (story, events) = (story(timeline), &timeline.events);
+        let story = story(timeline);
+        let events = &timeline.events;
         let noted = |at: &usize| match events[*at].simulator_note() {
             Some(SimulatorNote::Tester(text)) => Some((first_place(text)?, *at)),
             _ => None,

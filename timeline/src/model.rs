@@ -210,7 +210,8 @@ impl<E> FailedCheck<E> {
 
     pub(crate) fn map_events<T>(self, mut convert: impl FnMut(E) -> T) -> FailedCheck<T> {
         let FailedCheck { check, detail, property, source, lesson, event, conflict } = self;
-        let (event, conflict) = (convert(event), conflict.into_iter().map(convert).collect());
+        let event = convert(event);
+        let conflict = conflict.into_iter().map(convert).collect();
         FailedCheck { check, detail, property, source, lesson, event, conflict }
     }
 }
@@ -218,7 +219,9 @@ impl<E> FailedCheck<E> {
 impl Timeline {
     /// A timeline without nodes and events.
     pub fn new(title: impl Into<String>) -> Timeline {
-        let (title, lanes, events) = (title.into(), vec![NodeLane::default()], Vec::new());
+        let title = title.into();
+        let lanes = vec![NodeLane::default()];
+        let events = Vec::new();
         Timeline { title, lanes, events, skipped: 0, is_checked: false, violation: None }
     }
 
@@ -236,7 +239,8 @@ impl Timeline {
     /// An event as a sentence that names its node.
     pub fn sentence(&self, event: usize) -> String {
         let TimelineEvent { lane, kind, text, peer, .. } = &self.events[event];
-        let (node, peer) = (&self.lanes[*lane].name, peer.as_deref().unwrap_or("another node"));
+        let node = &self.lanes[*lane].name;
+        let peer = peer.as_deref().unwrap_or("another node");
         match kind {
             _ if *lane == 0 => text.clone(),
             EventKind::Send => format!("{node} sends to {peer}: {text}"),
@@ -254,7 +258,8 @@ impl Timeline {
         let cuts = |it: &TimelineEvent| {
             (it.kind, it.lane) == (EventKind::Fault, 0) && it.text.starts_with("cut")
         };
-        let (earlier, event) = (self.events[..event].iter().rev(), &self.events[event]);
+        let earlier = self.events[..event].iter().rev();
+        let event = &self.events[event];
         let mut simultaneous = earlier.take_while(|it| it.time == event.time);
         event.kind == EventKind::Fault && !(cuts(event) && simultaneous.any(cuts))
     }
@@ -296,7 +301,8 @@ impl Timeline {
                 || (ours.kind, &ours.text, &ours.peer) != (theirs.kind, &theirs.text, &theirs.peer)
                 || ours.changes != theirs.changes
         };
-        let (ours, theirs) = (self.events.len(), other.events.len());
+        let ours = self.events.len();
+        let theirs = other.events.len();
         let shorter = (ours != theirs).then_some(ours.min(theirs));
         self.events.iter().zip(&other.events).position(differs).or(shorter)
     }

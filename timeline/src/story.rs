@@ -58,8 +58,10 @@ pub fn story_within(timeline: &Timeline, fits: impl Fn(&BTreeSet<usize>) -> bool
 /// Lists of candidates. In each list, the most telling event comes first.
 fn threads(timeline: &Timeline, violation: &FailedCheck) -> Vec<Vec<usize>> {
     use EventKind::*;
-    let (events, end) = (&timeline.events, violation.event);
-    let (last, causality) = (&events[end], Causality::of(timeline));
+    let events = &timeline.events;
+    let end = violation.event;
+    let last = &events[end];
+    let causality = Causality::of(timeline);
     let latest = |count, is: &dyn Fn(usize, &TimelineEvent) -> bool| -> Vec<usize> {
         (0..end).rev().filter(|at| is(*at, &events[*at])).take(count).collect()
     };
@@ -152,7 +154,8 @@ fn oddities(timeline: &Timeline, violation: &FailedCheck) -> Vec<Vec<usize>> {
 /// first one after a semicolon, or else the first one outside a set. Likewise for a node that has
 /// panicked before its step had an event.
 pub(crate) fn awaited_lane(timeline: &Timeline, violation: &FailedCheck) -> Option<usize> {
-    let (line, last) = (violation.detail.lines().next()?, timeline.events[violation.event].lane);
+    let line = violation.detail.lines().next()?;
+    let last = timeline.events[violation.event].lane;
     if last != 0 {
         let (name, _) = line.split_once(" panicked")?;
         return timeline.lanes.iter().position(|it| *it.name == *name).filter(|it| *it != last);

@@ -85,8 +85,8 @@ impl GoProcess {
             wall_clock: Duration::from_nanos(self.env.now().nanos()),
             ..setup
         };
-        let (module, process) =
-            (self.part.module().expect("a command builds each part that it runs"), self.clone());
+        let module = self.part.module().expect("a command builds each part that it runs");
+        let process = self.clone();
         let receive = move |it| handle(GuestFrame::decode(it).ok_or_else(|| process.intrusion())?);
         self.env.clone().spawn(async move {
             let guest = (setup, self.probes.clone());
@@ -141,7 +141,8 @@ impl CommonFrames {
     }
 
     pub(crate) fn handle(&mut self, frame: GuestFrame) -> Result<(), GuestFailure> {
-        let (process, GuestFrame { kind, numbers, data }) = (&*self.process, frame);
+        let process = &*self.process;
+        let GuestFrame { kind, numbers, data } = frame;
         let text = || String::from_utf8_lossy(&data);
         match (kind, &*numbers) {
             (REPLY, &[id, site]) => {
@@ -181,7 +182,8 @@ impl CommonFrames {
         route: Route,
         request: Bytes,
     ) -> Result<(), GuestFailure> {
-        let (env, kind) = (route.caller.env.clone(), route.kind);
+        let env = route.caller.env.clone();
+        let kind = route.kind;
         let second = env.now().nanos() / 1_000_000_000;
         let calls = self.calls.entry(env.id()).or_default();
         *calls = (second, if calls.0 == second { calls.1 + 1 } else { 1 });

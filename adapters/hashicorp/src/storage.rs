@@ -39,7 +39,8 @@ impl GoServer {
     /// The library stores a vote in two writes. The checks see the vote with the second. So they
     /// also object if a crash loses only a second write that repeats the previous candidate.
     pub fn write_vote(&self, [term, vote_term, candidate, ends_vote]: [u64; 4]) -> LogRecord {
-        let ((old_term, old_vote, _), term) = (self.store.image().vote, Term(term));
+        let (old_term, old_vote, _) = self.store.image().vote;
+        let term = Term(term);
         let vote = match ends_vote == 1 && Term(vote_term) == term {
             true => Some(NodeId(candidate as u32)),
             false => old_vote.filter(|_| old_term == term),
@@ -73,7 +74,8 @@ impl GoServer {
 
     /// `None`: the disk keeps its snapshot, which is at least as recent.
     pub fn write_snapshot(&self, message: &Bytes, frame: &GuestFrame) -> Option<LogRecord> {
-        let (GuestFrame { numbers, data, .. }, image) = (frame, self.store.image());
+        let GuestFrame { numbers, data, .. } = frame;
+        let image = self.store.image();
         let last @ (index, term) = (Index(numbers[0]), Term(numbers[1]));
         let kept_suffix = image.entries(index.0..).next().is_some();
         self.env.emit(&match numbers[6] {

@@ -33,7 +33,8 @@ pub const ALL: &[OwnSetting] = &[
 
 pub fn config(env: &Env, knobs: &Knobs) -> Result<Config, String> {
     let millis = |span: SimDuration| span.0.as_millis() as u64;
-    let (usual, every) = (Config::default(), knobs.snapshot_every.map(u64::from));
+    let usual = Config::default();
+    let every = knobs.snapshot_every.map(u64::from);
     let config = Config {
         election_timeout_min: millis(knobs.election.min),
         election_timeout_max: millis(knobs.election.max),

@@ -142,7 +142,8 @@ async fn run(args: BenchArgs) -> CliResult {
     }
     if let (Some(file), Some(path), Some(history)) = (history_file, &args.history, history) {
         write(file, |file| history.write(file)).map_err(|error| not_writable(path, error))?;
-        let (path, count) = (userio::path::quoted(path), history.operations.len());
+        let path = userio::path::quoted(path);
+        let count = history.operations.len();
         let program = userio::path::quoted(std::env::args_os().next().unwrap_or_default());
         print(format!(
             "history {count} operations; check them with `{program} check-history {path}`\n"

@@ -132,7 +132,8 @@ fn run(start: &Start) -> CliResult {
     }
     let name = &this_node.name;
     foreground::prepare(&config.storage, start.log_format, start.log.clone());
-    let (bug, events) = (start.planted_bug(), start.events.as_deref());
+    let bug = start.planted_bug();
+    let events = start.events.as_deref();
     foreground::run(
         Builder::new_multi_thread().worker_threads(workers(&config, this_node)),
         async |stop| node::run_with_grpc(&config, &grpc, name, bug, events, stop).await,

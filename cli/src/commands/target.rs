@@ -137,7 +137,8 @@ fn secret_from_environment() -> Result<Option<Secret>, CliError> {
     let Some(secret) = variable(SECRET) else { return Ok(None) };
     let secret = secret.as_encoded_bytes().trim_ascii();
     if secret.len() < Secret::MIN_LEN {
-        let (length, min) = (secret.len(), Secret::MIN_LEN);
+        let length = secret.len();
+        let min = Secret::MIN_LEN;
         return Err(CliError::usage(format!("{SECRET} has {length} bytes: use at least {min}")));
     }
     Ok(Some(Secret::new(secret)))

@@ -356,7 +356,8 @@ fn results_name_their_module_and_their_options() {
                    \0\0\x06memory\x02\0\x0a\x04\x01\x02\0\x0b";
     let directory = directory("modules");
     let run = |name: &str, (file, section): (&str, &str), options: &str| {
-        let (node, results) = (directory.join(file), directory.join(name));
+        let node = directory.join(file);
+        let results = directory.join(name);
         std::fs::write(&node, [module, section.as_bytes()].concat()).unwrap();
         let mut arguments =
             vec!["run", "--no-save", "--bin", text(&node), "--json", text(&results)];
@@ -364,7 +365,8 @@ fn results_name_their_module_and_their_options() {
         assert_prints(&shardlab(&arguments), 1, &["VIOLATED"]);
         results
     };
-    let (plain, longer) = (("a node.wasm", ""), "\0\x02\x01x");
+    let plain = ("a node.wasm", "");
+    let longer = "\0\x02\x01x";
     let first = run("a", plain, "-w echo --nodes 1");
     let edited = run("b", (plain.0, longer), "-w unique-ids --nodes 1");
     let wider = run("c", plain, "-w echo --nodes 2");

@@ -24,8 +24,8 @@ fn addresses(sandbox: &Sandbox) -> (String, ProtocolAddresses) {
 
 /// The words of the reply to a command of Redis or memcached.
 fn ask(address: &Option<String>, command: &str) -> Vec<String> {
-    let (mut stream, mut reply) =
-        (TcpStream::connect(address.as_ref().unwrap()).unwrap(), String::new());
+    let mut stream = TcpStream::connect(address.as_ref().unwrap()).unwrap();
+    let mut reply = String::new();
     stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     stream.write_all(format!("{command}\r\nquit\r\n").as_bytes()).unwrap();
     stream.read_to_string(&mut reply).unwrap();
@@ -89,7 +89,8 @@ fn tokens_outlast_a_restart_but_match_in_no_successor_of_the_cluster() {
     if !has_curl() {
         return;
     }
-    let (mut cluster, mut up) = (HttpCluster::small("restore-tokens", 1), 0);
+    let mut cluster = HttpCluster::small("restore-tokens", 1);
+    let mut up = 0;
     write_keys(&cluster.sandbox, "1");
     run(&cluster.sandbox, "cluster backup backup --dir data");
     let restore = format!("cluster restore backup --endpoint {}", addresses(&cluster.sandbox).0);

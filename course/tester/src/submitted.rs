@@ -86,7 +86,8 @@ struct SubmittedRun {
 
 /// Creates the clerks of groups on the node of a client.
 pub(crate) fn connect(submission: &Submission, env: &Env) -> ConnectGroup {
-    let (env, new_clerk) = (env.clone(), submission.group_clerk);
+    let env = env.clone();
+    let new_clerk = submission.group_clerk;
     Arc::new(move |servers| new_clerk(env.clone(), servers))
 }
 
@@ -102,7 +103,8 @@ impl Services for SubmittedRun {
         role: ServerRole,
     ) -> Result<Option<LeaderProbe>, String> {
         let SubmittedRun { under_test, plan } = &*self;
-        let (env, submission) = (under_test.env(node.clone(), &plan.bug), &under_test.submission);
+        let env = under_test.env(node.clone(), &plan.bug);
+        let submission = &under_test.submission;
         let group = match role {
             ServerRole::Configurations if env.me() != CONFIG_STORE => return Ok(None),
             ServerRole::SingleKv | ServerRole::Configurations => {
@@ -144,8 +146,8 @@ impl Services for SubmittedRun {
             KeyStore::Single(server) => (submission.single_kv_clerk)(env, server),
             KeyStore::Replicated(servers) => (submission.replicated_kv_clerk)(env, servers),
             KeyStore::Sharded => {
-                let (controller, connect) =
-                    (controller(submission, &env), connect(submission, &env));
+                let controller = controller(submission, &env);
+                let connect = connect(submission, &env);
                 (submission.sharded_kv_clerk)(env, controller, connect)
             }
         }))

@@ -397,7 +397,8 @@ fn bytes_of(text: &str) -> Bytes {
 impl KvClerk for JudgedClerk {
     fn get<'a>(&'a mut self, key: &'a str) -> BoxFuture<'a, Option<(String, Version)>> {
         Box::pin(async move {
-            let (judge, client) = (&self.judge, self.number);
+            let judge = &self.judge;
+            let client = self.number;
             let (floor, proof) = judge.with_key(key, |facts| (facts.floor, facts.proof.clone()));
             judge.referee.invoked(client, Call::Get { key: bytes_of(key) });
             let found = self.inner.get(key).await;
@@ -426,7 +427,8 @@ impl KvClerk for JudgedClerk {
         version: Version,
     ) -> BoxFuture<'a, Result<(), PutError>> {
         Box::pin(async move {
-            let (judge, client) = (&self.judge, self.number);
+            let judge = &self.judge;
+            let client = self.number;
             let floor = judge.with_key(key, |facts| {
                 *facts.live_puts.entry(version).or_default() += 1;
                 facts.floor

@@ -80,7 +80,8 @@ fn write_bug(name: &str, directory: &Path) -> Result<(), String> {
     // Without the bug, the plan is a small test for a student's own code.
     plan.bug = None;
     write(&directory.join(format!("{name}.json")), &plan.to_json())?;
-    let (check, detail) = (&violation.check, &violation.detail);
+    let check = &violation.check;
+    let detail = &violation.detail;
     let events = text::sentences(&timeline, &story(&timeline));
     let section = format!(
         "```text\nVIOLATED  {check}\n  {detail}\n\n{events}```\n\n\

@@ -43,7 +43,8 @@ struct FairPlan {
 pub fn score(args: &KillsArgs) -> Result<u8, String> {
     let bugs = args.bugs.iter().map(|name| raft_bug(name)).collect::<Result<Vec<_>, _>>()?;
     if args.plans.len() > bugs.len() {
-        let (plans, bugs) = (args.plans.len(), bugs.len());
+        let plans = args.plans.len();
+        let bugs = bugs.len();
         return Err(format!("{plans} plans are too many: name at most {bugs}, one for each bug"));
     }
     let mut plans = Vec::new();

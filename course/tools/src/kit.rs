@@ -379,7 +379,8 @@ fn watched_output_of(
     let output = watch(&mut command, on_line)
         .map_err(|why| format!("cannot run `{program}`: {why} (install {what})"))?;
     if !output.status.success() {
-        let (dir, messages) = (checkout.display(), String::from_utf8_lossy(&output.stderr));
+        let dir = checkout.display();
+        let messages = String::from_utf8_lossy(&output.stderr);
         let why = messages
             .lines()
             .find(|line| line.starts_with("error") || line.starts_with("fatal"))

@@ -55,7 +55,8 @@ struct QuizQuestion {
 }
 
 pub fn create(args: &QuizArgs) -> Result<u8, String> {
-    let (parts, count) = (select_parts(&args.labs)?, usize::from(args.questions));
+    let parts = select_parts(&args.labs)?;
+    let count = usize::from(args.questions);
     let mut bugs = all_bugs();
     bugs.retain(|bug| parts.contains(bug.part) && is_rule(bug.check));
     if bugs.len() < count {
@@ -95,7 +96,8 @@ impl QuizQuestion {
         let suite = reference_suite(bug.part)?;
         let ShrunkRun { plan, report } = ShrunkRun::of(bug, rng.below(1_000_000))?;
         let violation = report.violation().cloned().expect("a shrunk plan fails");
-        let (name, check) = (bug.name, bug.check);
+        let name = bug.name;
+        let check = bug.check;
         if violated_check(&suite, &Plan { bug: None, ..plan.clone() })?.as_deref() == Some(check) {
             return Err(format!(
                 "the trace for `{name}` violates `{check}` even without the bug (use another term)"
@@ -106,7 +108,8 @@ impl QuizQuestion {
     }
 
     fn text(&self, number: usize) -> String {
-        let (part, trace) = (self.bug.part, &self.trace);
+        let part = self.bug.part;
+        let trace = &self.trace;
         let mut text = format!("\n## Question {number} (part {part})\n\n```text\n{trace}```\n\n");
         text += "Which rule was broken?\n\n";
         for (letter, check) in CHOICES.iter().zip(&self.choices) {
@@ -170,7 +173,8 @@ fn choices(
     // A rule of another lab is easy to rule out, and one of a later part is unknown. Such rules
     // only fill up.
     others.sort_by_key(|bug| (lab_of(bug.part) != lab_of(suite.name), bug.part > suite.name));
-    let (known, mut seen) = (checks_of(&tester::suites(solution::submission())), BTreeSet::new());
+    let known = checks_of(&tester::suites(solution::submission()));
+    let mut seen = BTreeSet::new();
     let ids = [right].into_iter().chain(others.iter().map(|bug| bug.check));
     let checks = ids.filter_map(|id| known.iter().copied().find(|check| check.id == id));
     let mut choices = Vec::from_iter(checks.filter(|it| seen.insert(it.id)).take(CHOICES.len()));

@@ -198,7 +198,8 @@ struct Contents<'a> {
 impl Contents<'_> {
     /// Verifies all files except those of an engine.
     fn verify(&self, owner: &str) -> (Vec<InspectedFile>, Vec<DiskProblem>) {
-        let (mut files, mut problems) = (Vec::new(), Vec::new());
+        let mut files = Vec::new();
+        let mut problems = Vec::new();
         for (name, bytes) in &self.files {
             let valid = persister::verify_file(name, bytes, owner).unwrap_or_else(|error| {
                 problems.push(DiskProblem::from(error));
@@ -358,7 +359,8 @@ fn replay<M: StateMachine>(
     saved: &Saved,
     until: Index,
 ) -> Result<Replica<M>, ReplayError> {
-    let (config, applied) = (ServiceConfig::default(), checkpoint.label.index);
+    let config = ServiceConfig::default();
+    let applied = checkpoint.label.index;
     let mut replica = match applied {
         Index(0) => Replica::<M>::new(config, settings),
         _ => Replica::open(config, settings, checkpoint).map_err(EngineError::from)?,
@@ -395,7 +397,8 @@ fn keys_of(group: &ShardKv) -> Vec<InspectedKey> {
 
 impl From<RecoveryError> for DiskProblem {
     fn from(error: RecoveryError) -> DiskProblem {
-        let (message, is_repairable) = (error.problem(), error.is_repairable());
+        let message = error.problem();
+        let is_repairable = error.is_repairable();
         let (file, offset) = match error {
             RecoveryError::Damaged { file, damage } => (file, Some(damage.offset)),
             RecoveryError::Missing { missing, .. } => (missing.to_string(), None),

@@ -159,7 +159,8 @@ pub fn reference_table() -> String {
         String::from("| metric | type | labels | meaning | in etcd |\n|---|---|---|---|---|\n");
     for Metric { name, kind, help, labels, etcd, .. } in METRICS {
         let labels: Vec<String> = labels.iter().map(|label| format!("`{label}`")).collect();
-        let (kind, labels) = (kind.as_str(), labels.join(", "));
+        let kind = kind.as_str();
+        let labels = labels.join(", ");
         let etcd = etcd.map_or(String::new(), |etcd| format!("`{etcd}`"));
         table += &format!("| `{name}` | {kind} | {labels} | {help} | {etcd} |\n");
     }
@@ -233,7 +234,8 @@ pub(super) const METRICS: &[Metric] = &[
     }),
     gauge("shardlab_raft_members", "Members of the group, by type.", |from| {
         let members = &from.status().members;
-        let (voters, learners) = (members.voters.len(), members.learners.len());
+        let voters = members.voters.len();
+        let learners = members.learners.len();
         by([("voter", voters as u64), ("learner", learners as u64)])
     })
     .with_labels(&["type"]),

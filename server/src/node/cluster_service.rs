@@ -151,7 +151,8 @@ impl NodeService for ClusterService<'_> {
         let recorder = Arc::new(EventRecorder::new(self.node, self.events)?);
         host.reply_observer = Some(metrics.clone());
         host.event_observer = Some(recorder.clone());
-        let (secret, tls) = (host.secret.clone(), host.tls.clone());
+        let secret = host.secret.clone();
+        let tls = host.tls.clone();
         let options = ClientOptions { secret, tls, ..ClientOptions::default() };
         Ok(PreparedNode { listeners, options, metrics, recorder })
     }
@@ -170,7 +171,8 @@ impl NodeService for ClusterService<'_> {
             host.preallocate_log();
         }
         let rollout = NodeRollout::resume(host.clone(), &node.dir);
-        let (env, load) = (host.env(), LoadRecorder::new());
+        let env = host.env();
+        let load = LoadRecorder::new();
         let own = NodeInfo { boot: env.boot().0, ..own_info(cluster, node) };
         // The gateways forward requests, so they need not wait for this node's server.
         let start = |bound| {
@@ -254,7 +256,8 @@ fn start_gateway(
         .with_max_idle_sessions(limits.writes)
         .with_rollout(rollout.gate.clone());
     client.link_to(host);
-    let (scans, turns) = (limits.scan_permits(), WriteTurns::new(limits));
+    let scans = limits.scan_permits();
+    let turns = WriteTurns::new(limits);
     let http = (!own.http.is_empty()).then_some(("HTTP", &own.http));
     let grpc = listeners.grpc.as_ref().and_then(|(listener, _)| listener.local_addr().ok());
     let grpc = grpc.map(|address| address.to_string());

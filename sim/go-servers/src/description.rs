@@ -111,7 +111,8 @@ impl SystemFile {
     fn check_numbers(&self) -> Result<(), String> {
         let client = &self.client;
         let within = |key: &str, value: u128, range: RangeInclusive<u128>, unit: &str| {
-            let (least, most) = (range.start(), range.end());
+            let least = range.start();
+            let most = range.end();
             let why = || format!("`{key}` is {value}{unit}; use {least} to {most}{unit}");
             range.contains(&value).then_some(()).ok_or_else(why)
         };

@@ -217,7 +217,8 @@ impl PlanBuilder {
     #[doc(hidden)]
     pub fn times(&mut self, duration: SimDuration, pause: DurationRange) -> Vec<SimDuration> {
         let end = duration.0.as_micros() as u64;
-        let (least, most) = (pause.min.0.as_micros() as u64, pause.max.0.as_micros() as u64);
+        let least = pause.min.0.as_micros() as u64;
+        let most = pause.max.0.as_micros() as u64;
         let mut at = self.rng.below(most.max(1));
         let mut times = Vec::new();
         while at < end {

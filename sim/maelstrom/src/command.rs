@@ -155,7 +155,9 @@ impl<'a> ProgramCommand<'a> {
         let texts = |id| own.try_get_many::<String>(id).ok().flatten().into_iter().flatten();
         let mut targets = Vec::from_iter(texts("targets").chain(texts("suites")).map(|it| &**it));
         let mut options = given(&options_of::<ProgramArgs>(), own);
-        let (mut args, mut scenarios, mut out) = (parsed::<ProgramArgs>(own), Vec::new(), None);
+        let mut args = parsed::<ProgramArgs>(own);
+        let mut scenarios = Vec::new();
+        let mut out = None;
         let mut logs = ConsoleLogs::default();
         if name == "run" {
             ProgramRunArgs { scenario: scenarios, out, logs } = parsed(own);
@@ -307,7 +309,8 @@ impl<'a> ProgramCommand<'a> {
         let hash = hashes.flatten().reduce(|all, one| all.rotate_left(1) ^ one);
         let hash = hash.map(|it| format!("{it:016x}"));
         let program = Arc::new(NodeProgram { file, arguments: self.args.arg, logs: self.logs });
-        let (shape, scenarios) = (self.args.shape, self.scenarios);
+        let shape = self.args.shape;
+        let scenarios = self.scenarios;
         let suite =
             ProgramSuite { program, hash, workload, shape, scenarios, remarks: Default::default() };
         let out = self.out.unwrap_or("maelstrom-runs".into());

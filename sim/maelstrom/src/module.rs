@@ -60,7 +60,8 @@ impl UserProgram for ModuleHost {
 
 impl ProgramHost for ModuleHost {
     fn boot(self: Arc<Self>, cluster: Arc<NodeCluster>, env: Env) {
-        let (input, referee) = (GuestInput::default(), cluster.referee.clone());
+        let input = GuestInput::default();
+        let referee = cluster.referee.clone();
         let setup = GuestSetup {
             name: cluster.name_of(env.id()),
             arguments: self.arguments.clone(),
@@ -99,7 +100,8 @@ impl ProgramHost for ModuleHost {
 
     fn keep(&self, remarks: RunRemarks) {
         let Some(mailbox) = &self.mailbox else { return };
-        let (mut all, file) = (lock(&self.remarks), mailbox.join(std::process::id().to_string()));
+        let mut all = lock(&self.remarks);
+        let file = mailbox.join(std::process::id().to_string());
         all.merge(remarks);
         if let Err(why) = std::fs::write(&file, serde_json::json!(*all).to_string()) {
             userio::errln!("warning: cannot write the figures to `{}`: {why}", file.display());
@@ -154,7 +156,8 @@ fn suites(
         new(it.name(), format!("{}.", help.unwrap_or_default()).leak(), empty)
     }));
     let suite = |&workload: &Workload| {
-        let (host, shape) = (host.clone(), args.shape.clone());
+        let host = host.clone();
+        let shape = args.shape.clone();
         let system = BlackBoxUnderTest(ProgramUnderTest { host, workload, shape });
         Suite::of(Arc::new(system), scenarios.iter())
     };
@@ -185,7 +188,8 @@ pub fn execute(command: &ProgramCommand<'_>) -> Result<ExitCode, String> {
     }
     let steps = command.args.shape.max_txn_length.unwrap_or(0).max(4);
     command.args.shape.check_operations(MAX_OPERATIONS * 4.0 / steps as f64)?;
-    let (words, (module, probes)) = (command.guest_words()?, open(command)?);
+    let words = command.guest_words()?;
+    let (module, probes) = open(command)?;
     let directory = matches!(name, "run" | "hunt" | "replay").then(tempfile::tempdir).transpose();
     let directory =
         directory.map_err(|why| format!("cannot create a temporary directory: {why}"))?;
@@ -215,7 +219,8 @@ fn open(command: &ProgramCommand<'_>) -> Result<(GuestModule, Option<ProgramProb
 }
 
 fn run_campaign(command: &ProgramCommand<'_>, suite: &Suite) -> ExitCode {
-    let ((_, own), (options, mut words)) = (command.subcommand(), command.laboratory_options());
+    let (_, own) = command.subcommand();
+    let (options, mut words) = command.laboratory_options();
     if own.contains_id("workload") && own.value_source("seeds") == Some(ValueSource::DefaultValue) {
         words.push("--seeds=1".into());
     }
@@ -228,7 +233,8 @@ fn run_campaign(command: &ProgramCommand<'_>, suite: &Suite) -> ExitCode {
 }
 
 fn remarks_in(mailbox: &Path) -> RunRemarks {
-    let (mut all, files) = (RunRemarks::default(), mailbox.read_dir().into_iter().flatten());
+    let mut all = RunRemarks::default();
+    let files = mailbox.read_dir().into_iter().flatten();
     let read = |file: PathBuf| serde_json::from_slice(&std::fs::read(file).ok()?).ok();
     files.filter_map(|file| read(file.ok()?.path())).for_each(|remarks| all.merge(remarks));
     all

@@ -38,7 +38,8 @@ impl JsonMessage {
         // The derived code would build the body a second time.
         let body = fields.get_mut("body").and_then(Value::as_object_mut).map(std::mem::take);
         let message = serde_json::from_value(fields.into()).map_err(|why| {
-            let (line, why) = (excerpt(line), excerpt(why.to_string().as_bytes()));
+            let line = excerpt(line);
+            let why = excerpt(why.to_string().as_bytes());
             format!("wrote `{line}`: {why}; a message has `src`, `dest` and an object `body`")
         })?;
         Ok(JsonMessage { line: line.into(), body: body.unwrap_or_default(), ..message })
@@ -115,7 +116,8 @@ impl FirstNode {
 
     /// Explains why a message has no receiver. Completes a sentence like [`JsonMessage::parse`].
     pub fn unknown_destination(self, dest: &str, servers: u32) -> String {
-        let (first, last) = (self.name_of(NodeId(1)), self.name_of(NodeId(servers)));
+        let first = self.name_of(NodeId(1));
+        let last = self.name_of(NodeId(servers));
         let advice = match dest {
             "n0" => "add `--first-node n0` to count the nodes as Maelstrom does".into(),
             _ => format!("send to a server, `{first}` to `{last}`, or to the `src` of a request"),

@@ -140,7 +140,8 @@ fn report(spec: &RunSpec, omitted: Vec<&'static str>, finished: Finished<Notes>)
         }
         Err(ending) => (violation_of_ending(ending, stamp).or(found), Notes::default()),
     };
-    let (summary, ledger) = (monitor.summary(), monitor.ledger());
+    let summary = monitor.summary();
+    let ledger = monitor.ledger();
     if let Some(recording) = &mut ledger.recording {
         recording.waiver_scopes = summary.waiver_scopes;
     }

@@ -270,7 +270,8 @@ impl Filling {
         const AT: SimDuration = SimDuration::secs(45);
         let deleted = self.rng.below(self.keys.len() as u64 / 2);
         self.delete(plan, deleted as usize);
-        let (prefix, value) = (format!("{{{}}}", key_of(2)), "v".repeat(LARGEST_VALUE as usize));
+        let prefix = format!("{{{}}}", key_of(2));
+        let value = "v".repeat(LARGEST_VALUE as usize);
         for nth in 0..self.rng.in_range(1..=10) {
             self.run(plan, READER, put(&format!("{prefix}{nth}"), &value));
         }
@@ -298,7 +299,8 @@ impl Filling {
 
     fn empty(&mut self, plan: &mut Plan) {
         self.delete(plan, self.keys.len());
-        let (on, within) = (self.servers.clone(), SimDuration::secs(20));
+        let on = self.servers.clone();
+        let within = SimDuration::secs(20);
         let at_most = EMPTY_STORE + 2 * u64::from(plan.knobs.change_log_bytes);
         plan.then(Step::ExpectDiskUsage { on, at_most, within });
     }

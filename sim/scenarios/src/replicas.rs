@@ -50,7 +50,8 @@ const HEADERS: u64 = 8 << 10;
 
 fn kv_swarm(builder: &mut PlanBuilder) -> Plan {
     let mut plan = builder.plan(3);
-    let (rng, knobs) = (&mut builder.rng, &mut plan.knobs);
+    let rng = &mut builder.rng;
+    let knobs = &mut plan.knobs;
     knobs.engines = *rng.pick(&[Engines::Disk, Engines::Disk, Engines::Disk, Engines::Alternating]);
     (knobs.snapshot_every, knobs.snapshot_bytes) = (None, Some(*rng.pick(&[500, 2_000])));
     (knobs.buffer_bytes, knobs.cache_bytes) = (3_000, *rng.pick(&[0, 4 << 10, 1 << 20]));
@@ -102,7 +103,8 @@ fn add_client(plan: &mut Plan, talks_to: Selector, ops: Vec<KvOp>) {
 /// Adds clients that each fill their own keys and delete them again, in waves of different lengths.
 fn add_waves(rng: &mut Rng, plan: &mut Plan) {
     for client in ["a", "b"] {
-        let (keys, size) = (rng.in_range(8..=45), size_between(rng, 40, 400) as usize);
+        let keys = rng.in_range(8..=45);
+        let size = size_between(rng, 40, 400) as usize;
         let step = |nth: u64| {
             let key = format!("{client}{:02}", nth % keys);
             match (nth / keys).is_multiple_of(2) {
@@ -157,7 +159,8 @@ fn shrink_during_transfers(builder: &mut PlanBuilder, plan: &mut Plan) {
     add_waves(rng, plan);
     plan.knobs.transfer_rate = Some(*rng.pick(&[2_000, 4_000, 8_000]));
     plan.knobs.snapshot_bytes = Some(*rng.pick(&[500, 2_000, 4_000]));
-    let (absent, mut at) = (|| Selector::bound("absent"), rng.in_range(700..=2_000));
+    let absent = || Selector::bound("absent");
+    let mut at = rng.in_range(700..=2_000);
     while at < MILLIS {
         let who = Selector::Followers.any(1);
         plan.at(SimDuration::millis(at), Action::Bind { name: "absent".into(), who });
@@ -178,7 +181,8 @@ fn flip_bits(builder: &mut PlanBuilder, plan: &mut Plan, at: SimDuration) {
     builder.spec.set(settings::DAMAGE_WHILE_SERVING.name, 1);
     builder.spec.set(settings::DAMAGE_IS_UNREADABLE.name, rng.below(2));
     for _ in 0..rng.in_range(1..=6) {
-        let (file, offset) = ("state-".into(), HEADERS + rng.below(12_000));
+        let file = "state-".into();
+        let offset = HEADERS + rng.below(12_000);
         plan.at(at, Action::Corrupt { who: Selector::s(1), file, offset, safely: false });
     }
 }
@@ -192,7 +196,9 @@ fn repair_engine(builder: &mut PlanBuilder, plan: &mut Plan) {
     flip_bits(builder, plan, at);
     let restart = [(DurationRange::millis(100, 400), Action::Restart(Selector::s(1)))];
     plan.whenever(TriggerEvent::Crashed, SimDuration::ZERO, 1_000_000, restart);
-    let (via, on, within) = (Selector::All, Selector::All, SimDuration::secs(30));
+    let via = Selector::All;
+    let on = Selector::All;
+    let within = SimDuration::secs(30);
     plan.await_clients().then(Step::Agree { count: 1, size: 16, via, on, within });
 }
 
@@ -210,7 +216,8 @@ fn damage_engine(builder: &mut PlanBuilder, plan: &mut Plan) {
     builder.spec.set(settings::RING_ENGINES.name, 1);
     // A file that the node cannot open at all stays for the operator.
     builder.spec.unset(settings::EXPECT_REST.name);
-    let (who, at) = (Selector::s(1), SimDuration::millis(rng.in_range(2_500..=6_000)));
+    let who = Selector::s(1);
+    let at = SimDuration::millis(rng.in_range(2_500..=6_000));
     let is_serving = rng.chance(600_000);
     if !is_serving {
         plan.at(at, Action::Crash { who: who.clone(), power: true });
@@ -295,7 +302,8 @@ fn add_rule(
     classes: &[MessageClass],
     (share, action): (u32, RuleAction),
 ) {
-    let (name, classes) = (format!("rule {}", plan.faults.len()), classes.into());
+    let name = format!("rule {}", plan.faults.len());
+    let classes = classes.into();
     plan.act(Action::RemoveRule(name.clone()));
     let rule =
         Action::Rule { name, from, to, classes, chance: Some(share), skip: 0, take: None, action };

@@ -79,7 +79,8 @@ pub(crate) fn brief_text(
 /// the first to go.
 pub(crate) fn detail_lines(detail: &str) -> Vec<String> {
     let lines_of = |line: &str| {
-        let (text, indent) = (line.trim_start(), 2 + line.len() - line.trim_start().len());
+        let text = line.trim_start();
+        let indent = 2 + line.len() - line.trim_start().len();
         let indent = indent.min(4);
         wrapped(&" ".repeat(indent), indent + 2, &printable(&text.replace('\t', " ")))
     };
@@ -109,7 +110,8 @@ fn key_events(timeline: &Timeline, room: usize) -> Vec<String> {
         event_lines(timeline, &shown.collect())
     };
     let story = story_within(timeline, |events| lines(events).len() < room);
-    let (number, seconds) = (timeline.number(end), timeline.events[end].time as f64 / 1e9);
+    let number = timeline.number(end);
+    let seconds = timeline.events[end].time as f64 / 1e9;
     let title = format!("  Key events (the run ends at e{number}, after {seconds:.3} s):");
     std::iter::once(title).chain(lines(&story.into_iter().collect())).collect()
 }

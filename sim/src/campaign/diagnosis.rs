@@ -28,7 +28,8 @@ struct ComparedEvent {
 impl ComparedTrace {
     pub fn new(digest: u64, timeline: &Timeline) -> ComparedTrace {
         let events = timeline.events.iter().enumerate().map(|(at, event)| {
-            let (number, time) = (timeline.number(at), event.time);
+            let number = timeline.number(at);
+            let time = event.time;
             ComparedEvent {
                 text: format!("e{number} {time:>12} ns  {}", timeline.sentence(at)),
                 node: (event.lane > 0).then(|| timeline.lanes[event.lane].name.to_string()),

@@ -126,7 +126,8 @@ fn last_events(timeline: &Timeline, events: &[usize]) -> (Vec<usize>, usize) {
     let is_output = |at: &usize| timeline.events[*at].is_output();
     let others = events.iter().enumerate().rev().filter(|(_, at)| !is_output(at));
     let events = &events[others.map(|(nth, _)| nth + 1).nth(LAST).unwrap_or(0)..];
-    let (mut shown, mut printed) = (Vec::new(), 0);
+    let mut shown = Vec::new();
+    let mut printed = 0;
     for row in events.chunk_by(|one, next| is_output(one) && is_output(next)).rev() {
         for (nth, at) in row.iter().rev().enumerate() {
             let is_at_end = nth < OUTPUT_ENDS || row.len() - nth <= OUTPUT_ENDS;
@@ -152,7 +153,8 @@ pub fn stuck_report(commands: &RunCommands, job: &Job, found: &Finding, text: &s
 
 /// The first line of a report: the finding and the run.
 pub fn heading(job: &Job, found: &Finding) -> String {
-    let (word, run) = (found.label(), format!("{} {}, seed {}", job.suite, job.scenario, job.seed));
+    let word = found.label();
+    let run = format!("{} {}, seed {}", job.suite, job.scenario, job.seed);
     match found {
         Finding::Violation(violation) if !found.is_not_written() => {
             format!("{word}  {}  in {run}", violation.check)

@@ -51,7 +51,8 @@ impl ResultFile {
     }
 
     fn of(path: &Path, file: File, tested: Tested) -> ResultFile {
-        let (file, flushed) = (BufWriter::new(file), Instant::now());
+        let file = BufWriter::new(file);
+        let flushed = Instant::now();
         ResultFile { path: path.into(), file, flushed, tested, earlier: BTreeMap::new() }
     }
 
@@ -73,7 +74,8 @@ impl ResultFile {
         if let Err(TryLockError::WouldBlock) = file.try_lock() {
             return Err(io::Error::other("another campaign is still writing to it"));
         }
-        let (mut lines, mut offset) = (BufReader::new(&file), 0);
+        let mut lines = BufReader::new(&file);
+        let mut offset = 0;
         for number in 1.. {
             let text = next_line(&mut lines)?;
             if !text.ends_with(b"\n") && is_cut_off(&text) {
@@ -101,7 +103,8 @@ impl ResultFile {
         }
         let line = Value::Object(line);
         let job = Job::deserialize(&line).map_err(|why| why.to_string())?;
-        let (seed, series) = (job.seed, Series::from(job));
+        let seed = job.seed;
+        let series = Series::from(job);
         let run = self.earlier.entry(series).or_default().entry(seed).or_default();
         match line["found"].as_str() {
             None => {

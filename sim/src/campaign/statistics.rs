@@ -100,7 +100,8 @@ fn binomial_cdf(failed: u64, runs: u64, p: f64) -> f64 {
 
 /// The largest p for which the predicate holds, if it holds for all smaller ones.
 fn largest_p(is_below: impl Fn(f64) -> bool) -> f64 {
-    let (mut low, mut high) = (0.0, 1.0);
+    let mut low = 0.0;
+    let mut high = 1.0;
     for _ in 0..100 {
         let middle = (low + high) / 2.0;
         if is_below(middle) { low = middle } else { high = middle }

@@ -48,7 +48,8 @@ pub fn explain(suites: &[Suite], args: &ExplainArgs) -> Result<u8, Usage> {
         return Err(Usage(format!("{}: {}", timeline.title, ExplainError::Passes)));
     };
     if !args.json {
-        let (check, event) = (&violation.check, timeline.number(violation.event));
+        let check = &violation.check;
+        let event = timeline.number(violation.event);
         show(format_args!(
             "VIOLATED  {check}  at e{event} of {}\n  {}\n\n",
             timeline.title, violation.detail
@@ -73,7 +74,8 @@ pub fn explain(suites: &[Suite], args: &ExplainArgs) -> Result<u8, Usage> {
         show(format_args!("\nLook closer:  {} --around e{event}\n", run.commands.of("replay")));
     }
     if let Some(path) = &args.out {
-        let (explanation, commands) = (Some(&explanation), run.commands.for_page(&timeline));
+        let explanation = Some(&explanation);
+        let commands = run.commands.for_page(&timeline);
         let page = RunPage { explanation, commands, ..RunPage::of(&timeline) };
         write(path, page.to_html_with(crate::campaign::excerpt_of(&timeline).as_ref()))?;
         userio::errln!("Wrote {}", path.display());

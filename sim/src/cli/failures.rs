@@ -91,7 +91,8 @@ impl FailureStore<'_> {
     /// killed before its end.
     pub fn add(&mut self, job: &Job, found: &Finding) {
         let commands = RunCommands::of_job(&program(), job);
-        let (title, replay) = (heading(job, found), commands.for_report(job, found));
+        let title = heading(job, found);
+        let replay = commands.for_report(job, found);
         show(format_args!("FOUND  {title}\n       Replay:  {replay}\n\n"));
         let Finding::Violation(violation) = found else { return };
         let signature = Signature::of(violation);
@@ -138,7 +139,8 @@ impl FailureStore<'_> {
                 format_count(self.distinct.len(), "distinct failure")
             ));
         }
-        let (mut others, mut described) = (Vec::new(), Vec::new());
+        let mut others = Vec::new();
+        let mut described = Vec::new();
         for (job, found) in &results.failures {
             let text = match found {
                 Finding::Violation(_) => self.violation_text(job, is_unwritten),
@@ -306,7 +308,8 @@ fn saved_lines(directory: &Path) -> Vec<String> {
 
 /// The command that shows a page in a browser, if this machine has one.
 fn how_to_open(page: &Path) -> String {
-    let (page, search) = (userio::path::quoted(page), std::env::var_os("PATH").unwrap_or_default());
+    let page = userio::path::quoted(page);
+    let search = std::env::var_os("PATH").unwrap_or_default();
     let is_installed = |name| std::env::split_paths(&search).any(|dir| dir.join(name).is_file());
     // On Linux, `open` can be another program.
     let openers = if cfg!(target_os = "macos") { &["open"][..] } else { &["wslview", "xdg-open"] };

@@ -25,7 +25,8 @@ pub(super) struct KnownArgs {
 impl KnownArgs {
     /// The distinct signatures: those of `--known`, and then those of the files.
     pub fn signatures(&self, suites: &[Suite]) -> Result<Vec<Signature>, Usage> {
-        let (mut all, checks) = (Vec::new(), suggest::check_names(suites));
+        let mut all = Vec::new();
+        let checks = suggest::check_names(suites);
         let mut add = |text: &str, place: &str| {
             let signature = parse(text, &checks).map_err(|why| Usage(format!("{place}: {why}")))?;
             let own =

@@ -149,12 +149,13 @@ fn selection(timeline: &Timeline, args: &ReplayArgs) -> Result<Vec<usize>, Usage
         Some(Level::Messages) | None => TraceLevel::Messages,
         Some(Level::All | Level::Json) => TraceLevel::All,
     };
-    let (count, is_shown) =
-        (timeline.events.len(), |at: &usize| level.shows(&timeline.events[*at]));
+    let count = timeline.events.len();
+    let is_shown = |at: &usize| level.shows(&timeline.events[*at]);
     let event = match args.around.map(Some).or(args.cause) {
         None => return Ok((0..count).filter(is_shown).collect()),
         Some(Some(number)) => timeline.position(number).ok_or_else(|| {
-            let (first, last) = (timeline.number(0), timeline.number(count) - 1);
+            let first = timeline.number(0);
+            let last = timeline.number(count) - 1;
             Usage(format!("there is no event e{number}; the recording has e{first} to e{last}"))
         })?,
         Some(None) => {
@@ -163,7 +164,8 @@ fn selection(timeline: &Timeline, args: &ReplayArgs) -> Result<Vec<usize>, Usage
             })?
         }
     };
-    let (causality, earlier) = (Causality::of(timeline), (0..event).rev().filter(is_shown));
+    let causality = Causality::of(timeline);
+    let earlier = (0..event).rev().filter(is_shown);
     let mut events: Vec<usize> = if args.around.is_some() {
         let later = (event + 1..count).filter(is_shown).take(AROUND);
         earlier.take(AROUND).chain([event]).chain(later).collect()
@@ -185,8 +187,8 @@ fn verdict(
     style: ReportStyle,
 ) -> String {
     let failure = report.violation().map(|violation| {
-        let (job, found) =
-            (Job::of(&run.spec.plan), Finding::Violation(Box::new(violation.clone())));
+        let job = Job::of(&run.spec.plan);
+        let found = Finding::Violation(Box::new(violation.clone()));
         let text = style.report(&run.commands, (&job, &found), events, plain_screen());
         let excuse = run.suite.system.excuse(&job.scenario, violation);
         let warning =

@@ -120,7 +120,8 @@ impl RunArgs {
             Options { quiet: true, ..options(&self.common, 1).map_err(|Usage(why)| why)? };
         let archive = RunArchive { suite, root, quiet: self.common.quiet };
         let record = |job: &Job| archive.record(job).map_err(|Usage(why)| io::Error::other(why));
-        let (place, total) = (RunPlace::Here(&record), jobs.count());
+        let place = RunPlace::Here(&record);
+        let total = jobs.count();
         // A process can depend on any file, so its earlier results are never resumed.
         let rules = CampaignRules { module: suite.module(), ..CampaignRules::default() };
         let results =
@@ -134,7 +135,8 @@ impl RunArgs {
             _ => false,
         };
         if results.failures.is_empty() {
-            let (runs, root) = (format_count(results.runs, "run"), root.display());
+            let runs = format_count(results.runs, "run");
+            let root = root.display();
             tell(&format!("{runs} passed. The pages, histories and logs are in {root}\n"));
         } else if results.failures.iter().all(is_undecided) {
             return Ok(INCONCLUSIVE);
@@ -149,7 +151,8 @@ impl CommonArgs {
         chosen: Vec<(&'static str, &'static str)>,
         seeds: Range<u64>,
     ) -> Result<CampaignRuns, Usage> {
-        let (bug, disabled_checks) = (self.bug.clone(), self.disabled_checks.clone());
+        let bug = self.bug.clone();
+        let disabled_checks = self.disabled_checks.clone();
         CampaignRuns::of(chosen, seeds, self.partition, bug, disabled_checks)
     }
 }

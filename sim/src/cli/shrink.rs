@@ -193,13 +193,15 @@ fn confirm(suite: &Suite, checks: &[&str], written: &ShrunkFile<'_>) -> Result<u
         ));
         return Ok(VIOLATION);
     };
-    let (before, after) = (describe_size(written.before), describe_size(&spec));
+    let before = describe_size(written.before);
+    let after = describe_size(&spec);
     show(format_args!("from  {before}\nto    {after}\nin    {}, to {name}\n\n", written.taken));
     if let Some(advice) = written.early_end {
         show("The search stopped early, so the plan may not be minimal.\n");
         show(format_args!("{advice}\n\n"));
     }
-    let (job, again) = (Job::of(&spec.plan), RunCommands::new(&program(), &name.to_string()));
+    let job = Job::of(&spec.plan);
+    let again = RunCommands::new(&program(), &name.to_string());
     show(format_args!(
         "{}\n",
         ReportStyle::BRIEF.report(

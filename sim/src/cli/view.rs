@@ -93,7 +93,8 @@ pub fn view(suites: &[Suite], args: &ViewArgs) -> Result<u8, Usage> {
         Some(None) => show("Both runs have the same events.\n"),
         None => {}
     }
-    let (events, size) = (format_count(run.events.len(), "event"), bytes.len().div_ceil(1_000));
+    let events = format_count(run.events.len(), "event");
+    let size = bytes.len().div_ceil(1_000);
     let last = if run.skipped > 0 { "the last " } else { "" };
     show(format_args!("Wrote {}: {last}{events}, {size} kB\n", out.display()));
     Ok(code)

@@ -86,7 +86,8 @@ impl<'a> Futures<'a> {
         let ends = self.ends(forks, if is_shared { self.share_past(forks) } else { Vec::new() })?;
         let count = |wanted| ends.iter().filter(|end| **end == wanted).count();
         self.repeated |= count(REPEATS) > 0;
-        let (failing, other) = (count(FAILS) + count(REPEATS), count(VIOLATES_ANOTHER_CHECK));
+        let failing = count(FAILS) + count(REPEATS);
+        let other = count(VIOLATES_ANOTHER_CHECK);
         Ok(CurvePoint { event, futures: forks.len(), failing, other })
     }
 
@@ -111,7 +112,9 @@ impl<'a> Futures<'a> {
 
     /// Says how a future ends. Reaching the horizon is not a violation.
     fn judge(&self) -> impl FnOnce(&RunReport) -> u8 + Send + use<> {
-        let (check, digest, horizon) = (self.check.to_string(), self.digest, self.horizon());
+        let check = self.check.to_string();
+        let digest = self.digest;
+        let horizon = self.horizon();
         move |report| match report.violation().map(|violation| &violation.check) {
             Some(violated) if *violated == check && report.digest == digest => REPEATS,
             Some(violated) if *violated == check => FAILS,

@@ -35,10 +35,12 @@ pub fn run(
     options: ExplainOptions,
     judge: impl FnOnce(&RunReport) -> u8 + Send + 'static,
 ) -> Vec<Option<u8>> {
-    let (first, futures) = (forks[0], Vec::from_iter(forks.iter().map(|it| it.fork)));
+    let first = forks[0];
+    let futures = Vec::from_iter(forks.iter().map(|it| it.fork));
     // Nothing watches a copy. One that takes this long may hang, and so may the next ones.
     let hang_after = HangLimits::of(options.hang_after, system.options().has_short_steps).step();
-    let (system, spec) = (system.clone(), spec.clone());
+    let system = system.clone();
+    let spec = spec.clone();
     let answers = output_of_child(move |mut pipe| {
         end_after(options.hang_after.saturating_mul(futures.len() as u32 + 1));
         let options = ExplainOptions { hang_after, ..options };

@@ -74,7 +74,8 @@ impl Measurement {
 
     /// The measurement as a table cell.
     fn text(&self) -> String {
-        let (seen, runs) = (self.detections.len() as u64, self.runs);
+        let seen = self.detections.len() as u64;
+        let runs = self.runs;
         let share = seen as f64 / runs.max(1) as f64;
         let (low, high) = failure_interval(seen, runs);
         let active = format!("active in {} of {}", self.active, self.compared);
@@ -127,7 +128,8 @@ fn tables(rows: &[Row], late: fn(&[String]) -> String) -> String {
             text.push_str("|-----|------------|------------------------|--------|---------:|\n");
         }
         let cell = |column| row.cell(column).map_or("not measured".into(), Measurement::text);
-        let (course, hunt) = (cell(Method::Course), cell(Method::Hunt));
+        let course = cell(Method::Course);
+        let hunt = cell(Method::Hunt);
         let _ = writeln!(
             text,
             "| `{}` | {} | {course} | {hunt} | {} |",
@@ -186,7 +188,8 @@ fn verdict(rows: &[Row], late: fn(&[String]) -> String) -> String {
             let unseen =
                 count(&|detectability| matches!(detectability, Detectability::Undetected(_)));
             let untested = count(&|detectability| detectability == Detectability::Untested);
-            let (name, all) = (class.name(), known.len());
+            let name = class.name();
+            let all = known.len();
             let _ = writeln!(
                 text,
                 "| {name} | {all} | {first} | {second} | {third} | {unseen} | {untested} |"
@@ -218,7 +221,8 @@ fn number_of_late_bugs(bugs: &[String]) -> String {
 }
 
 fn falls_short(bug: &str, class: Difficulty, detectability: Detectability) -> Option<String> {
-    let (name, within) = (class.name(), class.max_runs());
+    let name = class.name();
+    let within = class.max_runs();
     match detectability {
         Detectability::Detected(runs) if runs <= within => None,
         Detectability::Detected(runs) => Some(format!("`{bug}` ({name}, {runs} runs)")),
@@ -233,11 +237,14 @@ fn falls_short(bug: &str, class: Difficulty, detectability: Detectability) -> Op
 /// The page. `command` is the command that writes it.
 pub fn page(rows: &[Row], limits: &RunLimits, command: &str) -> String {
     let [easy, medium, hard] = limits.hunt;
-    let (course, detections, sample) = (limits.course, limits.detections, limits.sample);
+    let course = limits.course;
+    let detections = limits.detections;
+    let sample = limits.sample;
     let checks: Vec<String> =
         Method::client_side_checks().map(|check| format!("`{check}`")).collect();
     let checks = join_and_wrap(&checks);
-    let (tables, count) = (tables(rows, number_of_late_bugs), rows.len());
+    let tables = tables(rows, number_of_late_bugs);
+    let count = rows.len();
     let bugs: String = rows.iter().map(|row| catalogue_row(row.suite, &row.bug)).collect();
     format!(
         "# Planted bugs
@@ -303,7 +310,8 @@ scenario must pass. A hunt of 150 seeds must detect each bug without a scenario.
 
 /// Joins names with commas, for indented text with lines of at most 100 columns.
 fn join_and_wrap(names: &[String]) -> String {
-    let (mut text, mut column) = (String::new(), 0);
+    let mut text = String::new();
+    let mut column = 0;
     for name in names {
         if column + name.len() > 95 {
             text += ",\n  ";
@@ -328,7 +336,8 @@ pub fn catalogue_row(suite: &str, bug: &BugInfo) -> String {
             (layer.name(), format!("{}{rationale}", difficulty.name()), rule)
         }
     };
-    let (name, about) = (bug.name, bug.about);
+    let name = bug.name;
+    let about = bug.about;
     format!("| `{name}` | {about} | {layer} | {rule} | {difficulty} | `{scenario}` | `{check}` |\n")
 }
 
@@ -346,9 +355,15 @@ mod tests {
             check: (*check).into(),
             nanos: 0,
         };
-        let (build, suite, bug) = (String::new(), "raft".into(), "x".into());
+        let build = String::new();
+        let suite = "raft".into();
+        let bug = "x".into();
         let detections = detections.iter().map(seen).collect();
-        let (cap, wanted, sample, dismissed, compared) = (200, 5, 200, 0, runs);
+        let cap = 200;
+        let wanted = 5;
+        let sample = 200;
+        let dismissed = 0;
+        let compared = runs;
         let nanos = runs * 1_000_000_000;
         Measurement {
             build,

@@ -96,7 +96,8 @@ impl RedbEngine {
         let mut builder = redb::Builder::new();
         builder.set_cache_size(usize::try_from(options.cache_bytes).unwrap_or(usize::MAX));
         let redb = builder.create_with_backend(pages.clone()).map_err(|why| pages.damaged(why))?;
-        let (owner, head) = (options.owner.into(), Mutex::default());
+        let owner = options.owner.into();
+        let head = Mutex::default();
         Ok(RedbEngine(Arc::new(Database { redb, pages, owner, health, head })))
     }
 
@@ -137,7 +138,8 @@ impl RedbEngine {
         let (found, label): (String, Label) =
             labgob::decode(&label).map_err(|why| pages.damaged(why))?;
         if found != *owner {
-            let (file, expected) = (pages.name().into(), owner.clone());
+            let file = pages.name().into();
+            let expected = owner.clone();
             return Err(EngineError::WrongOwner { file, found, expected });
         }
         let view = ReadView::new(Tables { tables, database: self.0.clone() }, health.clone());

@@ -158,7 +158,8 @@ impl Pages {
 
     /// Records damage to the file. Returns the first failure of the engine, which may be another.
     pub fn damaged(&self, detail: impl fmt::Display) -> EngineError {
-        let (file, detail) = (self.0.name.clone(), detail.to_string());
+        let file = self.0.name.clone();
+        let detail = detail.to_string();
         self.0.health.fail(EngineError::Damaged { file, detail })
     }
 
@@ -177,7 +178,8 @@ impl Pages {
         if offset < BLOCK || !(offset | len as u64).is_multiple_of(BLOCK) {
             return Err(self.damaged(format!("it refers to a page of {len} bytes at {offset}")));
         }
-        let (mut runs, mut start) = (Vec::new(), 0);
+        let mut runs = Vec::new();
+        let mut start = 0;
         while start < len {
             let page = (offset + start as u64) / BLOCK;
             let end = len.min(start + ((GROUP - page % GROUP) * BLOCK) as usize);
@@ -188,7 +190,8 @@ impl Pages {
     }
 
     fn read_run(&self, first: u64, content: &mut [u8]) -> Result<(), EngineError> {
-        let ((checksums_at, content_at), file) = (locate(first), &self.0.file);
+        let (checksums_at, content_at) = locate(first);
+        let file = &self.0.file;
         // Before the file is read: a checksum that is not new now is already in the file.
         let pages = first..first + content.len() as u64 / BLOCK;
         let new: BTreeMap<u64, Checksum> =

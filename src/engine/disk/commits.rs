@@ -69,8 +69,11 @@ impl RowSource for StoredRows {
     }
 
     fn head_part(&self, range: Range<usize>) -> Option<Bytes> {
-        let (manifest, records) = (self.manifest(), &self.index.records);
-        let (mut places, mut skipped, mut at) = (Vec::new(), 0, 0);
+        let manifest = self.manifest();
+        let records = &self.index.records;
+        let mut places = Vec::new();
+        let mut skipped = 0;
+        let mut at = 0;
         for piece in &manifest.head {
             let end = at + size_at(&piece.place);
             if end <= range.start {
@@ -186,7 +189,8 @@ impl Committer {
 
     pub fn commit(&mut self, batch: &Batch) -> Result<Checkpoint, EngineError> {
         self.unless_too_large(|it| it.reclaim(it.batch_bytes.max(1), Waste::Usual))?;
-        let (index, mut manifest) = (self.latest.index.clone(), Manifest::clone(&self.manifest()));
+        let index = self.latest.index.clone();
+        let mut manifest = Manifest::clone(&self.manifest());
         let mut writer = self.begin(&index, &manifest);
         write_rows(&mut writer, &mut manifest, batch)?;
         if let Some(new) = &batch.head {
@@ -216,8 +220,11 @@ impl Committer {
     /// Cuts free segments off the file, and takes a step of a sweep if one is due. The step
     /// outpaces batches of this size. Returns whether there was a step.
     fn reclaim(&mut self, batch_bytes: u64, waste: Waste) -> Result<bool, EngineError> {
-        let (index, latest, is_taken) = (self.latest.index.clone(), self.manifest(), self.taken());
-        let (size, reserve) = (latest.usage.segment_bytes, 2 * batch_bytes);
+        let index = self.latest.index.clone();
+        let latest = self.manifest();
+        let is_taken = self.taken();
+        let size = latest.usage.segment_bytes;
+        let reserve = 2 * batch_bytes;
         let segments = if bug!(self.tuning, space::FILE_CUT_UNDER_VIEW) {
             latest.usage.live.len()
         } else {

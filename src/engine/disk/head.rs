@@ -27,7 +27,9 @@ struct RollingSum(u32, u32);
 impl RollingSum {
     fn of(window: &[u8]) -> RollingSum {
         // In this form, the compiler uses vector instructions.
-        let (mut bytes, mut prefixes, mut weight) = (0_i32, 0_i32, window.len() as i16);
+        let mut bytes = 0_i32;
+        let mut prefixes = 0_i32;
+        let mut weight = window.len() as i16;
         for byte in window {
             bytes += i32::from(*byte);
             prefixes = prefixes.wrapping_add(i32::from(*byte) * i32::from(weight));
@@ -78,7 +80,8 @@ impl<'a> OldPieces<'a> {
     /// Takes a piece that begins within the first window of these bytes, and returns its offset and
     /// number.
     fn find(&mut self, bytes: &[u8]) -> Option<(usize, usize)> {
-        let (size, mask) = (self.size, self.by_sum.len() - 1);
+        let size = self.size;
+        let mask = self.by_sum.len() - 1;
         let (first, rest) = bytes.split_at_checked(size)?;
         let mut rolling = RollingSum::of(first);
         for (at, (leaving, entering)) in first.iter().zip(rest).enumerate() {
@@ -99,7 +102,8 @@ impl<'a> OldPieces<'a> {
     /// Takes the next run of old pieces in these bytes, and returns its offset and their numbers.
     /// One hit reveals a whole run, so the search takes strides through a long new part.
     fn find_run(&mut self, bytes: &[u8], expected: usize) -> Option<(usize, Range<usize>)> {
-        let (size, mut from) = (self.size, 0);
+        let size = self.size;
+        let mut from = 0;
         let mut found = self.take(expected, bytes).then_some((0, expected));
         while found.is_none() {
             found = self.find(bytes.get(from..)?).map(|(at, nth)| (from + at, nth));
@@ -123,7 +127,8 @@ pub fn write(
     mut head: &[u8],
     size: usize,
 ) -> Result<Vec<HeadPiece>, DiskError> {
-    let (mut old, mut pieces) = (OldPieces::new(old, size), Vec::new());
+    let mut old = OldPieces::new(old, size);
+    let mut pieces = Vec::new();
     let mut expected = 0;
     while !head.is_empty() {
         let (at, run) = old.find_run(head, expected).unwrap_or((head.len(), 0..0));

@@ -47,7 +47,8 @@ pub fn recover(
     name: &str,
     tuning: &Tuning,
 ) -> Result<Vec<u8>, EngineError> {
-    let (mut copies, mut unreadable) = ([None, None], Vec::new());
+    let mut copies = [None, None];
+    let mut unreadable = Vec::new();
     for (copy, offset) in copies.iter_mut().zip(COPIES) {
         let mut bytes = [0; SIZE];
         let is_read = match file.read_at(offset, &mut bytes) {

@@ -77,7 +77,8 @@ impl IndexReader {
         visit: &mut impl FnMut(&[u8], &IndexNode) -> Result<bool, EngineError>,
     ) -> Result<bool, EngineError> {
         let node = self.node(place, false)?;
-        let (mut goes_on, mut at) = (visit(place, &node)?, node.child_for(from));
+        let mut goes_on = visit(place, &node)?;
+        let mut at = node.child_for(from);
         while goes_on && node.height() > 0 && at < node.count() {
             goes_on = self.walk((node.entry(at).1.place(), from), visit)?;
             at += 1;
@@ -158,7 +159,9 @@ impl Cursor {
         };
         let leaf = index.leaf(root, key, &mut self.rest)?;
         let first = leaf.search(key).map_or_else(|at| at, |at| at + skipped);
-        let (mut end, mut places, mut size) = (first, Vec::new(), 0);
+        let mut end = first;
+        let mut places = Vec::new();
+        let mut size = 0;
         while end < leaf.count().min(first + self.step) && size < SCAN_BYTES {
             let place = leaf.entry(end).1.place();
             places.extend_from_slice(place);

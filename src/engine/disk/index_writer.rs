@@ -81,7 +81,8 @@ impl<'a> IndexWriter<'a> {
             return Ok(());
         }
         // Entries that are too few for a node stay here, and join the next child.
-        let (mut children, mut done) = (IndexNode::new(old.height() - 1), 0);
+        let mut children = IndexNode::new(old.height() - 1);
+        let mut done = 0;
         while done < old.count() && (children.count() > 0 || !rest.is_empty()) {
             let at = if children.count() > 0 {
                 done

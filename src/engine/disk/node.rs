@@ -34,7 +34,8 @@ impl IndexNode {
 
     /// `None` unless the bytes are a node with at least one entry.
     pub fn decode(bytes: Vec<u8>) -> Option<IndexNode> {
-        let (mut starts, mut rest) = (Vec::with_capacity(bytes.len() / 20), bytes.get(1..)?);
+        let mut starts = Vec::with_capacity(bytes.len() / 20);
+        let mut rest = bytes.get(1..)?;
         while !rest.is_empty() {
             starts.push((bytes.len() - rest.len()) as u32);
             take_entry(&mut rest)?;
@@ -100,8 +101,9 @@ impl IndexNode {
 
     /// Appends entries of another node.
     pub fn extend(&mut self, other: &IndexNode, entries: Range<usize>) {
-        let (from, to, here) =
-            (other.start(entries.start), other.start(entries.end), self.bytes.len());
+        let from = other.start(entries.start);
+        let to = other.start(entries.end);
+        let here = self.bytes.len();
         self.starts.extend(other.starts[entries].iter().map(|at| at - from as u32 + here as u32));
         self.bytes.extend_from_slice(&other.bytes[from..to]);
     }
@@ -110,7 +112,8 @@ impl IndexNode {
     /// long the keys are, a split gives each node at least two entries.
     pub fn split(&mut self, most: usize) -> Vec<IndexNode> {
         let size = self.bytes.len().div_ceil(self.bytes.len().div_ceil(most));
-        let (mut parts, mut from) = (Vec::new(), 0);
+        let mut parts = Vec::new();
+        let mut from = 0;
         while from < self.count() {
             let to = self.starts.partition_point(|at| (*at as usize) < self.start(from) + size);
             let to =
@@ -128,8 +131,10 @@ impl IndexNode {
 
 #[inline]
 fn take_entry<'a>(bytes: &mut &'a [u8]) -> Option<(&'a [u8], KeyTarget<'a>)> {
-    let (key, target) = (take_number(bytes)?, take_number(bytes)?);
-    let (key, content) = (bytes.split_off(..key)?, bytes.split_off(..target / 2)?);
+    let key = take_number(bytes)?;
+    let target = take_number(bytes)?;
+    let key = bytes.split_off(..key)?;
+    let content = bytes.split_off(..target / 2)?;
     Some((
         key,
         if target % 2 == 1 { KeyTarget::Inline(content) } else { KeyTarget::Place(content) },
@@ -138,7 +143,8 @@ fn take_entry<'a>(bytes: &mut &'a [u8]) -> Option<(&'a [u8], KeyTarget<'a>)> {
 
 #[inline]
 fn take_number(bytes: &mut &[u8]) -> Option<usize> {
-    let (mut number, mut shift) = (0, 0);
+    let mut number = 0;
+    let mut shift = 0;
     loop {
         let byte = *bytes.split_off_first()?;
         number |= usize::from(byte & 0x7f).checked_shl(shift)?;

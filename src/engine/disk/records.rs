@@ -41,7 +41,8 @@ impl Extent {
 
 pub fn extents(place: &[u8]) -> impl Iterator<Item = Extent> {
     place.as_chunks::<EXTENT>().0.iter().map(|&[range @ .., a, b, c, d]| {
-        let (range, checksum) = (u64::from_le_bytes(range), u32::from_le_bytes([a, b, c, d]));
+        let range = u64::from_le_bytes(range);
+        let checksum = u32::from_le_bytes([a, b, c, d]);
         Extent { offset: range >> LENGTH_BITS, len: range % SEGMENT + 1, checksum }
     })
 }
@@ -65,7 +66,8 @@ impl RecordFile {
 
     /// Reads a record. Joined places give the joined records, with one read for adjacent ones.
     pub fn read(&self, place: &[u8]) -> Result<Vec<u8>, EngineError> {
-        let (mut bytes, mut at) = (vec![0; size_at(place)], 0);
+        let mut bytes = vec![0; size_at(place)];
+        let mut at = 0;
         for (offset, len) in runs(place) {
             self.fill(offset, &mut bytes[at..at + len])?;
             at += len;

@@ -98,7 +98,8 @@ impl<'a> Appender<'a> {
 
     /// Adds a record, and returns its place.
     pub fn append(&mut self, mut record: &[u8]) -> Result<Vec<u8>, DiskError> {
-        let (mut place, size) = (Vec::with_capacity(16), self.usage.segment_bytes);
+        let mut place = Vec::with_capacity(16);
+        let size = self.usage.segment_bytes;
         while !record.is_empty() {
             if self.tail.is_multiple_of(size) {
                 self.begin_segment()?;

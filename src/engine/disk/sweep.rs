@@ -32,9 +32,11 @@ impl Sweep {
     /// A sweep, if the file wastes enough for one. `is_taken` has the segments that a view can
     /// read. `reserve` is the free space that further commits will need; 0 if none are expected.
     pub fn if_due(usage: &Usage, is_taken: &[bool], reserve: u64, waste: Waste) -> Option<Sweep> {
-        let (size, live) = (usage.segment_bytes, usage.live_bytes());
+        let size = usage.segment_bytes;
+        let live = usage.live_bytes();
         let used = usage.live.iter().filter(|bytes| **bytes > 0).count() as u64 * size;
-        let (end, slack) = (usage.live.len() as u64 * size, reserve + 4 * size);
+        let end = usage.live.len() as u64 * size;
+        let slack = reserve + 4 * size;
         // The live bytes for each unused one in the used segments, and the free bytes in between.
         // A sweep can lengthen the file, so a full disk must get back all that it has freed.
         let (ratio, free) = match waste {
@@ -107,7 +109,9 @@ impl Sweep {
         (root, from): (&[u8], &[u8]),
         budget: &mut usize,
     ) -> Result<(IndexNode, Option<Vec<u8>>), EngineError> {
-        let (mut changes, mut next, mut moves_node) = (IndexNode::new(0), None, false);
+        let mut changes = IndexNode::new(0);
+        let mut next = None;
+        let mut moves_node = false;
         let IndexWriter { reader, out, .. } = writer;
         reader.walk((root, from), &mut |place, node| {
             moves_node |= self.moves(place);
@@ -115,7 +119,8 @@ impl Sweep {
                 return Ok(true);
             }
             let (Ok(first) | Err(first)) = node.search(from);
-            let (mut moving, mut places) = (Vec::new(), Vec::new());
+            let mut moving = Vec::new();
+            let mut places = Vec::new();
             for (key, target) in (first..node.count()).map(|at| node.entry(at)) {
                 if *budget == 0 {
                     next = Some(key.to_vec());
@@ -149,7 +154,8 @@ fn emptiest(usage: &Usage, full: u64) -> Vec<bool> {
     let mut segments = Vec::from_iter(usage.live.iter().map(|live| u64::from(*live)).zip(0..));
     segments.retain(|(live, _)| (1..full).contains(live));
     segments.sort_unstable();
-    let (mut is_chosen, mut room) = (vec![false; usage.live.len()], usage.live_bytes() / 4);
+    let mut is_chosen = vec![false; usage.live.len()];
+    let mut room = usage.live_bytes() / 4;
     for (live, segment) in segments {
         is_chosen[segment] = room > 0 || live < usage.segment_bytes / 4;
         room = room.saturating_sub(live);
@@ -159,7 +165,8 @@ fn emptiest(usage: &Usage, full: u64) -> Vec<bool> {
 
 /// Chooses the segments at the end of the file, as far as their records fit into free ones before.
 fn last_ones(usage: &Usage, is_taken: &[bool]) -> Vec<bool> {
-    let (mut is_chosen, mut needed) = (vec![false; usage.live.len()], usage.segment_bytes);
+    let mut is_chosen = vec![false; usage.live.len()];
+    let mut needed = usage.segment_bytes;
     let mut free = is_taken[..usage.live.len()].iter().filter(|it| !**it).count() as u64;
     for (segment, live) in usage.live.iter().enumerate().rev() {
         free -= u64::from(!is_taken[segment]);

@@ -104,7 +104,8 @@ impl ChangeLog {
 
     fn push(&mut self, change: &ChangeRef<'_>) {
         codec::put(&mut self.scratch, change);
-        let (digest, length) = (digest::of(change), self.scratch.len());
+        let digest = digest::of(change);
+        let length = self.scratch.len();
         if self.encoded.len() + length > self.encoded.capacity() {
             // The changes cycle through the whole capacity, so doubling would waste memory.
             self.encoded.reserve_exact(length + self.encoded.len() / 8);
@@ -148,11 +149,13 @@ impl ChangeLog {
     /// as a scan.
     pub fn page(&self, prefix: &[u8], after: u64, tuning: &Tuning) -> ChangePage {
         let (max_items, max_bytes) = page_limits(tuning);
-        let (latest, oldest) = (self.revision, self.revision - self.kept.len() as u64);
+        let latest = self.revision;
+        let oldest = self.revision - self.kept.len() as u64;
         let Some(skipped) = after.min(latest).checked_sub(oldest) else {
             return ChangePage::Compacted { oldest };
         };
-        let (mut changes, mut bytes) = (Vec::new(), 0);
+        let mut changes = Vec::new();
+        let mut bytes = 0;
         for change in self.after(skipped as usize, prefix) {
             if changes.len() as u64 >= max_items || bytes >= max_bytes as u64 {
                 let until = change.revision - 1;
@@ -208,7 +211,8 @@ mod tests {
     #[test]
     fn each_kind_of_change_keeps_its_content_and_its_digest_while_the_ring_wraps() {
         use ChangeKind::*;
-        let (mut log, mut all) = (ChangeLog::default(), Vec::new());
+        let mut log = ChangeLog::default();
+        let mut all = Vec::new();
         for revision in 1..500 {
             let value = || Bytes::from(vec![revision as u8; revision as usize * 7 % 90]);
             let kinds = [Put(value()), Append(value()), Prepend(value()), Touch, Delete, Expire];

@@ -52,7 +52,8 @@ impl Kv {
 
     pub(super) fn copy(&mut self, from: &Bytes, to: &Bytes) -> Option<()> {
         let source = self.slot(from)?;
-        let (value, flags) = (Bytes::copy_from_slice(source.value()), source.flags);
+        let value = Bytes::copy_from_slice(source.value());
+        let flags = source.flags;
         let deadline = source.deadline;
         bug!(self.tuning, commands::RENAME_KEEPS_TARGET_TTL => let deadline = self.old_ttl(to));
         self.change(to, KindRef::Put(&value), |slot| {

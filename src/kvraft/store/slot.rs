@@ -76,7 +76,8 @@ impl RowValue for Slot {
     fn decode(bytes: &[u8]) -> Result<Slot, Malformed> {
         let (numbers, deadline, value): (_, _, &[u8]) =
             labgob::decode(bytes).map_err(|_| Malformed)?;
-        let ((version, revision, value_revision, flags), value) = (numbers, value.to_vec());
+        let (version, revision, value_revision, flags) = numbers;
+        let value = value.to_vec();
         Ok(Slot { value, digest: None, version, revision, value_revision, flags, deadline })
     }
 }

@@ -64,7 +64,8 @@ impl Kv {
 
     /// Adds one of the [`Kv::rows`] of another store.
     pub(crate) fn insert_row(&mut self, key: &[u8], row: &[u8]) -> Result<(), Malformed> {
-        let (key, slot) = (Bytes::copy_from_slice(key), Slot::decode(row)?);
+        let key = Bytes::copy_from_slice(key);
+        let slot = Slot::decode(row)?;
         if slot.version == 0 || self.map.get(&key).is_some() {
             return Err(Malformed);
         }

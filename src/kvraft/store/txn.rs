@@ -156,7 +156,8 @@ pub(crate) fn run_batch(
     batch: &[Transaction],
     mut run: impl FnMut(&Transaction) -> TxnReply,
 ) -> Vec<TxnReply> {
-    let (mut replies, mut size) = (Vec::with_capacity(batch.len()), 0);
+    let mut replies = Vec::with_capacity(batch.len());
+    let mut size = 0;
     for txn in batch {
         if size >= MAX_BATCH_BYTES {
             break;

@@ -113,6 +113,7 @@ pub(crate) fn within(bytes: &[u8], limit: usize) -> Result<(), TooLarge> {
 }
 
 fn at_most(size: usize, limit: usize) -> Result<(), TooLarge> {
-    let (size, limit) = (size as u64, limit as u64);
+    let size = size as u64;
+    let limit = limit as u64;
     if size > limit { Err(TooLarge { size, limit }) } else { Ok(()) }
 }

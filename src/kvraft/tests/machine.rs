@@ -75,7 +75,8 @@ fn naive(map: &mut BTreeMap<Bytes, (Bytes, u64)>, command: &KvCommand) -> KvRepl
 fn the_map_agrees_with_a_naive_implementation() {
     for seed in 0..200 {
         let mut rng = Rng::new(seed, "commands");
-        let (mut kv, mut reference) = (Kv::default(), BTreeMap::new());
+        let mut kv = Kv::default();
+        let mut reference = BTreeMap::new();
         for index in 1..100 {
             let command = random(&mut rng);
             assert_eq!(
@@ -136,7 +137,8 @@ fn a_restored_replica_stays_equal_to_the_original() {
                 0 => LogCommand::Register { capacity: config.max_sessions },
                 1 => LogCommand::ReadBarrier,
                 _ => {
-                    let (session, seq) = (*rng.pick(&ids), rng.in_range(1..=4));
+                    let session = *rng.pick(&ids);
+                    let seq = rng.in_range(1..=4);
                     LogCommand::Operate { session, seq, command: random(&mut rng) }
                 }
             };
@@ -242,7 +244,8 @@ fn a_scan_continues_after_any_key() {
         kv.apply(Index(1), &KvCommand::Put { key: bytes(key), value: bytes("") });
     }
     let after = |after, limit| {
-        let (prefix, after) = (bytes("k"), bytes(after));
+        let prefix = bytes("k");
+        let after = bytes(after);
         match kv.query(&KvQuery::ScanAfter { prefix, after, limit }) {
             KvAnswer::Entries { items, more } => {
                 (items.into_iter().map(|(key, _)| key).collect::<Vec<_>>(), more)
@@ -287,8 +290,8 @@ fn size_limits_are_exact() {
     assert!(put(MAX_KEY + 1, 0).check().is_err() && put(0, MAX_VALUE + 1).check().is_err());
     let mut kv = Kv::default();
     kv.apply(Index(1), &put(1, MAX_VALUE));
-    let (before, append) =
-        (kv.clone(), KvCommand::Append { key: vec![0].into(), value: bytes("x") });
+    let before = kv.clone();
+    let append = KvCommand::Append { key: vec![0].into(), value: bytes("x") };
     assert!(matches!(kv.apply(Index(2), &append), KvReply::TooLarge(_)));
     assert_eq!((kv.digest(), kv.get(&[0])), (before.digest(), before.get(&[0])));
 }
@@ -330,8 +333,9 @@ fn retried(
 #[test]
 #[cfg(feature = "zoo")]
 fn with_a_bug_in_duplicate_detection_a_retried_command_is_executed_twice() {
-    let (correct, once, twice) =
-        (ApplyOutcome::Executed(Index(3), KvReply::Written { version: 1 }), b"x", b"xx");
+    let correct = ApplyOutcome::Executed(Index(3), KvReply::Written { version: 1 });
+    let once = b"x";
+    let twice = b"xx";
     for (between, across) in [(0, false), (0, true), (20, false), (20, true)] {
         assert_eq!(retried(None, between, across), (correct.clone(), once.to_vec()));
     }

@@ -67,7 +67,8 @@ fn revisions(page: ChangePage) -> (Vec<u64>, u64) {
 
 #[test]
 fn counters_accept_only_their_own_form_and_stop_at_their_limits() {
-    let (max, min) = (i64::MAX.to_string(), i64::MIN.to_string());
+    let max = i64::MAX.to_string();
+    let min = i64::MIN.to_string();
     let cases = [
         ("-5", OpKind::Incr(7), OpStatus::Counted(2)),
         (&max, OpKind::Incr(1), OpStatus::Overflow),
@@ -229,7 +230,8 @@ fn keys_expire_in_the_order_of_their_deadlines() {
 
 #[test]
 fn a_restored_store_equals_the_original() {
-    let (config, mut rng) = (config(300), Rng::new(1, "operations"));
+    let config = config(300);
+    let mut rng = Rng::new(1, "operations");
     let mut kv = Kv::new(&config);
     for _ in 0..2_000 {
         let kinds = [

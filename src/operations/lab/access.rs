@@ -38,7 +38,9 @@ pub(super) fn role_of(group: u32) -> NodeRole {
 pub(crate) fn serve(env: Env, server: &rsm::Server, group: u32, servers: Vec<NodeId>) {
     let raft = server.node().clone();
     server.divert(ADMIN, move |request| {
-        let (own, raft, known) = (env.clone(), raft.clone(), servers.clone());
+        let own = env.clone();
+        let raft = raft.clone();
+        let known = servers.clone();
         env.spawn(async move {
             let reply = match labgob::decode(&request.body) {
                 Ok(LabRequest::State) => {

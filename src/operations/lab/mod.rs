@@ -49,7 +49,8 @@ impl OperatedCluster for LabOperator {
 
 impl LabCluster {
     async fn run(&self) -> Result<ClusterResult, ProcedureError> {
-        let (cluster, id) = (ClusterProcedures(self), |group: u32| GroupId(group.into()));
+        let cluster = ClusterProcedures(self);
+        let id = |group: u32| GroupId(group.into());
         match self.0.procedure.clone() {
             ClusterProcedure::Join { group, force } => {
                 let config = cluster.begin_join(id(group), force).await?;
@@ -145,7 +146,8 @@ impl LabCluster {
             saved.ttl_millis.is_none() && !saved.key.starts_with(RESTORED.as_bytes())
         });
         keys.iter_mut().for_each(|it| it.key = [prefix.as_bytes(), &it.key].concat().into());
-        let (mut saved, mut keys) = (listing(&keys), keys.into_iter().peekable());
+        let mut saved = listing(&keys);
+        let mut keys = keys.into_iter().peekable();
         let parts = std::iter::from_fn(|| {
             keys.peek().is_some().then(|| Ok(keys.by_ref().take(PART_KEYS).collect()))
         });
@@ -155,7 +157,8 @@ impl LabCluster {
     }
 
     async fn scan(&self, prefix: String, page: u64) -> Result<ClusterListing, ClusterError> {
-        let (mut clerk, mut keys) = (ClusterProcedures(self).clerk(), Vec::new());
+        let mut clerk = ClusterProcedures(self).clerk();
+        let mut keys = Vec::new();
         let mut cursor = ScanCursor::new(Bytes::from(prefix), None);
         loop {
             let found = clerk.scan_next(&mut cursor, page).await?;

@@ -53,7 +53,8 @@ impl LabCluster {
                 Ok(mut feed) => {
                     report(WatcherStep::Opened);
                     // A client that loses its connection continues after its last event.
-                    let (mut events, mut last_event) = (0, None);
+                    let mut events = 0;
+                    let mut last_event = None;
                     while last_event.is_none() {
                         let timer = pin!(self.0.env.sleep_until(end));
                         let Either::Left((item, _)) =

@@ -97,7 +97,8 @@ impl Raft {
     /// The leader has sent this many bytes of entries, up to `last`.
     #[inline]
     pub(crate) fn time_entries(&mut self, peer: NodeId, last: Index, bytes: u64) {
-        let (now, is_large) = (self.now, bytes >= SMALLEST_PIECE / 2);
+        let now = self.now;
+        let is_large = bytes >= SMALLEST_PIECE / 2;
         if is_large || self.links.contains_key(&peer) {
             let link = self.link(peer);
             link.timed = link.timed.or(is_large.then_some((last, bytes, now)));
@@ -111,7 +112,8 @@ impl Raft {
     pub(crate) fn measure_entries(&mut self, peer: NodeId, index: Index) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         if let Some((_, bytes, sent)) = link.timed.take_if(|(last, ..)| *last <= index) {
-            let (elapsed, heartbeat) = (self.now.since(sent), self.config.heartbeat);
+            let elapsed = self.now.since(sent);
+            let heartbeat = self.config.heartbeat;
             link.pace.measure(bytes, elapsed, heartbeat);
             link.quick_bytes = if 2 * elapsed < heartbeat { 2 * bytes } else { 0 };
             link.quick_until = self.now + self.config.election_timeout.0;

@@ -54,7 +54,8 @@ impl ErrandRunner {
 
 async fn work(env: Env, shared: Arc<Shared>, mut queue: mpsc::UnboundedReceiver<FileJob>) {
     while let Some(job) = queue.next().await {
-        let (disk, shared) = (env.blocking_disk(), shared.clone());
+        let disk = env.blocking_disk();
+        let shared = shared.clone();
         if let Err(error) = env.run_blocking(move || execute(job, &disk, &shared)).await {
             let why = format!("{error}: the server stops; restart it when the disk works again");
             env.halt(&why).await;

@@ -232,7 +232,8 @@ impl Driver {
         mut count: usize,
     ) -> Poll<Result<(), DiskError>> {
         let limit = self.options.inputs_per_ready.map_or(usize::MAX, |most| most.max(1));
-        let (mut source, mut last) = (self.source, self.source);
+        let mut source = self.source;
+        let mut last = self.source;
         let mut is_disk_polled = false;
         while count < limit {
             source = (source + 1) % 4;

@@ -159,7 +159,8 @@ impl Node {
     /// [`BootError`], if the disk fails, or if the server must not use the files on it.
     pub async fn boot(env: Env, config: Config, options: DriverOptions) -> Result<Node, BootError> {
         let recovery = Recovery::read(&env, config, options).await?;
-        let (files, mut contents) = (recovery.snapshots(), BTreeMap::new());
+        let files = recovery.snapshots();
+        let mut contents = BTreeMap::new();
         let last = recovery.saved.snapshot.as_ref().map(|meta| meta.last);
         if let Some(last) = last {
             contents.insert(last, Bytes::from(files.read(storage::snapshot_id(last)).await?));
@@ -267,7 +268,8 @@ impl Node {
 
     /// What this server has counted since it started.
     pub fn totals(&self) -> Totals {
-        let (view, shared) = (self.view(), &self.shared);
+        let view = self.view();
+        let shared = &self.shared;
         let since_start = |index: Index| index.0.saturating_sub(shared.first_commit.0);
         Totals {
             committed: since_start(view.commit),

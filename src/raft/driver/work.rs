@@ -72,7 +72,9 @@ impl Driver {
         match *outgoing {
             Outgoing::Message { to, ref message } => self.send_message(to, message),
             Outgoing::Chunk { to, term, ref snapshot, offset, length } => {
-                let (last, snapshot, data) = (snapshot.last, snapshot.clone(), Bytes::new());
+                let last = snapshot.last;
+                let snapshot = snapshot.clone();
+                let data = Bytes::new();
                 let request = InstallSnapshot { term, snapshot, offset, done: false, data };
                 // The core repeats an overdue chunk, even while the store reads it.
                 if self.reading.get(&to).is_some_and(|(reading, _)| *reading == request) {

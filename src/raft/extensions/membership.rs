@@ -252,7 +252,8 @@ impl Raft {
     /// others may be unable to win an election. Such a server does not count its own vote (thesis
     /// 4.2.2).
     pub(crate) fn may_campaign(&self) -> bool {
-        let (me, memberships) = (self.config.me, &self.volatile.memberships);
+        let me = self.config.me;
+        let memberships = &self.volatile.memberships;
         let (since, membership) = memberships.latest();
         let is_leaving = *since > self.volatile.commit_index
             && memberships.at(since.prev()).voters.contains(&me);
@@ -278,7 +279,8 @@ impl Raft {
         if *since > self.volatile.commit_index && !bug!(self, ChangesOverlap) {
             return Err(ChangeError::InProgress);
         }
-        let (last, timeout) = (self.last_log().index, self.config.election_timeout.0);
+        let last = self.last_log().index;
+        let timeout = self.config.election_timeout.0;
         let has_caught_up = |node: NodeId| {
             let progress = self.leader.progress.get(&node);
             progress.is_some_and(|progress| progress.has_caught_up(last, self.now, timeout))
@@ -298,7 +300,8 @@ impl Raft {
     /// Starts to replicate to new members. The leader also replicates to a removed member until the
     /// removal is committed, so that this member learns of its removal.
     pub(crate) fn track_members(&mut self) {
-        let (last, now) = (self.last_log().index, self.now);
+        let last = self.last_log().index;
+        let now = self.now;
         let membership = self.membership().clone();
         for peer in membership.members().filter(|&node| node != self.config.me) {
             let progress = self.leader.progress.entry(peer);

@@ -311,7 +311,8 @@ impl Raft {
         let Some(leader) = self.volatile.leader.filter(|&leader| leader != self.config.me) else {
             return self.on_read(id);
         };
-        let (now, requests) = (self.now, &mut self.volatile.read_requests);
+        let now = self.now;
+        let requests = &mut self.volatile.read_requests;
         requests.last += 1;
         let number = requests.last;
         bug!(self.tuning, stale::READ_NUMBERS_RESTART => let number = id);
@@ -350,7 +351,8 @@ impl Raft {
             return;
         }
         self.fail_read_requests(self.config.election_timeout.0);
-        let (now, interval) = (self.now, self.config.heartbeat);
+        let now = self.now;
+        let interval = self.config.heartbeat;
         let mut repeated = Vec::new();
         for request in &mut self.volatile.read_requests.unanswered {
             if now >= request.sent + interval {
@@ -367,7 +369,8 @@ impl Raft {
     /// send the entries up to their index. A read whose index is committed on this server waits
     /// only for the service, so it does not fail.
     pub(crate) fn fail_read_requests(&mut self, least: Duration) {
-        let (now, commit_index) = (self.now, self.volatile.commit_index);
+        let now = self.now;
+        let commit_index = self.volatile.commit_index;
         let answers = &mut self.output.reads;
         let unanswered = &mut self.volatile.read_requests.unanswered;
         for request in unanswered.extract_if(.., |request| now >= request.began + least) {

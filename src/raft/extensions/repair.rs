@@ -29,7 +29,8 @@ impl Raft {
         let last = self.last_log().index.min(request.match_index.prev());
         if self.volatile.lost < Some(acknowledged) {
             self.volatile.lost = Some(acknowledged);
-            let (server, acknowledged) = (self.config.me, request.match_index);
+            let server = self.config.me;
+            let acknowledged = request.match_index;
             self.output.emit(Event::EntriesLost { server, last, acknowledged });
         }
         self.reply_to_append(leader, request.round, AppendOutcome::EntriesLost { last });

@@ -66,7 +66,8 @@ impl Raft {
 
     /// Removes the entries that the durable snapshot covers, unless a follower still needs them.
     pub(crate) fn compact_log(&mut self) {
-        let (log, kept_after) = (&self.persistent.log, self.kept_in_memory_after());
+        let log = &self.persistent.log;
+        let kept_after = self.kept_in_memory_after();
         let covered = self.persistent.durable_snapshot.last.index;
         let retained_after = log.before_last_bytes(self.config.retained_bytes);
         let index = kept_after.map_or(covered, |kept| kept.min(covered)).min(retained_after);
@@ -142,17 +143,21 @@ impl Raft {
     }
 
     fn send_chunk(&mut self, peer: NodeId, length: u64) {
-        let (term, length) = (self.term(), length.min(self.config.chunk));
+        let term = self.term();
+        let length = length.min(self.config.chunk);
         let Some(progress) = self.leader.progress.get(&peer) else { return };
         if let Mode::Snapshot { snapshot, offset, .. } = &progress.mode {
-            let (snapshot, offset) = (snapshot.clone(), *offset);
+            let snapshot = snapshot.clone();
+            let offset = *offset;
             self.outbox.send_chunk(Outgoing::Chunk { to: peer, term, snapshot, offset, length });
         }
     }
 
     /// With a heartbeat: repeats the start of the last chunk, if its reply is overdue.
     pub(crate) fn repeat_chunk(&mut self, peer: NodeId) {
-        let (now, heartbeat, at_first) = (self.now, self.config.heartbeat, self.max_unanswered());
+        let now = self.now;
+        let heartbeat = self.config.heartbeat;
+        let at_first = self.max_unanswered();
         let link = self.link(peer);
         // Each round of reads sends heartbeats too. Their chunks would fill the link, and they
         // would use up the patience before any reply can arrive.
@@ -190,7 +195,8 @@ impl Raft {
         if reply.done {
             progress.mode = Mode::Probe { is_waiting: false };
             progress.next_index = progress.next_index.max(reply.snapshot.index.next());
-            let (index, bytes) = (reply.snapshot.index, reply.next.max(reply.offset));
+            let index = reply.snapshot.index;
+            let bytes = reply.next.max(reply.offset);
             self.report_transfer(from, Cargo::SnapshotTo(from, index), bytes, true);
             let lag = self.lag_bytes(index);
             self.link(from).begin_entries(lag);
@@ -204,8 +210,11 @@ impl Raft {
     }
 
     fn continue_snapshot(&mut self, peer: NodeId, reply: &InstallSnapshotReply) {
-        let (now, heartbeat, index) = (self.now, self.config.heartbeat, reply.snapshot.index);
-        let (link, bytes) = (self.link(peer), reply.next.saturating_sub(reply.offset));
+        let now = self.now;
+        let heartbeat = self.config.heartbeat;
+        let index = reply.snapshot.index;
+        let link = self.link(peer);
+        let bytes = reply.next.saturating_sub(reply.offset);
         link.allowance = link.allowance.saturating_add(reply.next).saturating_sub(reply.offset);
         // The size shows that the reply answers the first copy.
         if bytes > REPEATED_BYTES && bytes <= link.pace.piece() {
@@ -270,7 +279,8 @@ impl Raft {
 
     /// Figure 13, InstallSnapshot, receiver: rules 1 to 4. `install` has the others.
     pub(crate) fn on_install_snapshot(&mut self, from: NodeId, request: InstallSnapshot) {
-        let (last, offset) = (request.snapshot.last, request.offset);
+        let last = request.snapshot.last;
+        let offset = request.offset;
         let reply =
             |term, next, done| InstallSnapshotReply { term, snapshot: last, offset, next, done };
         // Rule 1: refuse an older term.
@@ -322,7 +332,8 @@ impl Raft {
     /// contains that entry, the entries after it stay (rule 6). If not, the whole log is removed
     /// (rule 7). In both cases, the service restores the snapshot (rule 8).
     fn install(&mut self, meta: SnapshotMeta) {
-        let (last, log) = (meta.last, &mut self.persistent.log);
+        let last = meta.last;
+        let log = &mut self.persistent.log;
         let keeps_suffix = log.contains(last)
             || (log.entry(last.index).is_some() && bug!(self, InstallKeepsConflict));
         if keeps_suffix && last.index > log.last_compacted().index {

@@ -215,7 +215,8 @@ impl DecodedDisk {
     /// # Errors
     /// The seal does not cover the whole log.
     pub fn expect_sealed(&self) -> Result<(), String> {
-        let (log, length) = (&self.log, self.position.offset);
+        let log = &self.log;
+        let length = self.position.offset;
         if self.sealed == length {
             return Ok(());
         }

@@ -58,7 +58,8 @@ pub(crate) fn config(setup: &PeerSetup) -> Config {
     // A spare server knows no members before it receives a membership from the cluster.
     let initial = setup.voters.iter().copied().filter(|_| setup.voters.contains(&setup.me));
     let Knobs { election, heartbeat, .. } = setup.knobs;
-    let (knobs, defaults) = (&setup.knobs, Config::new(setup.me, initial));
+    let knobs = &setup.knobs;
+    let defaults = Config::new(setup.me, initial);
     Config {
         election_timeout: (election.min.0, election.max.0),
         heartbeat: heartbeat.0,
@@ -308,7 +309,8 @@ impl DiskFollower {
         if state == decoded.state && members == decoded.members {
             return Ok(state);
         }
-        let (finds, holds) = (state.summary(), decoded.state.summary());
+        let finds = state.summary();
+        let holds = decoded.state.summary();
         Err(format!("the server misreads its disk: it finds {finds}; the disk holds {holds}"))
     }
 }

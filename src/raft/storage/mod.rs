@@ -177,7 +177,8 @@ impl Saved {
     /// # Errors
     /// [`Unreadable`], if a record does not decode, or if an entry is missing.
     pub fn recover<'a>(records: impl IntoIterator<Item = &'a [u8]>) -> Result<Saved, Unreadable> {
-        let (mut saved, records) = (Saved::default(), records.into_iter());
+        let mut saved = Saved::default();
+        let records = records.into_iter();
         saved.entries.reserve(records.size_hint().0.min(256));
         for record in records {
             saved.replay(decode(record)?)?;

@@ -178,7 +178,8 @@ impl SnapshotStore for WholeSnapshots {
         self.contents.insert(write.meta.last, content.clone());
         self.contents.retain(|id, _| needed.contains(id));
         let id = storage::snapshot_id(write.meta.last);
-        let (writer, remover) = (self.files.clone(), self.files.clone());
+        let writer = self.files.clone();
+        let remover = self.files.clone();
         PersistSteps {
             before: Box::pin(async move { writer.write(id, &content).await }),
             after: Box::pin(async move { remover.remove_others(Some(id)).await }),
@@ -193,7 +194,8 @@ impl SnapshotStore for WholeSnapshots {
     ) -> BoxFuture<'static, (Bytes, bool)> {
         let content = self.contents.get(&last).expect("the core needs this snapshot");
         let size = content.len() as u64;
-        let (from, until) = (offset.min(size), offset.saturating_add(length).min(size));
+        let from = offset.min(size);
+        let until = offset.saturating_add(length).min(size);
         Box::pin(future::ready((content.slice(from as usize..until as usize), until == size)))
     }
 

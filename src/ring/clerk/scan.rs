@@ -65,7 +65,8 @@ impl RingClerk {
         if !(1..=config.n).contains(&config.quorums.r) {
             return Err(RingError::InvalidQuorum);
         }
-        let (request, mut nodes) = (&ClerkRequest::Scan { prefix, after }, self.nodes.clone());
+        let request = &ClerkRequest::Scan { prefix, after };
+        let mut nodes = self.nodes.clone();
         nodes.retain(|node| self.contact(*node, |it, now| it.avoided_until <= now));
         let ask = |node| async move {
             match self.exchange(node, request, REPLY_TIMEOUT, deadline).await? {

@@ -45,7 +45,8 @@ pub(super) fn snapshot(node: &RingNode) -> RingSnapshot {
         ("expected transfers", node.expected.len()),
         ("tombstones", node.objects().filter(|(_, object)| object.is_tombstone()).count()),
     ];
-    let (state, rows) = (super::state(node), rows(node.view().table()));
+    let state = super::state(node);
+    let rows = rows(node.view().table());
     RingSnapshot { state, vectors, rows, queue_lengths }
 }
 

@@ -106,7 +106,8 @@ impl SimulatedSite {
         let parts =
             self.0.backup.as_ref().and_then(|file| labgob::decode::<BackupParts>(file).ok());
         let parts = parts.ok_or_else(|| ProcedureError::Refused("there is no backup".into()))?;
-        let (ring, mut parts) = (self.with_placement().await?, parts.into_iter());
+        let ring = self.with_placement().await?;
+        let mut parts = parts.into_iter();
         operations::prepare_restore(&ring, "the ring", force).await?;
         let merged = operations::restore(&ring, || Ok::<_, ProcedureError>(parts.next())).await;
         merged.map_err(|error| ProcedureError::Unfinished(error.to_string()))

@@ -30,7 +30,9 @@ pub struct RingAccess {
 
 impl Clone for RingAccess {
     fn clone(&self) -> RingAccess {
-        let (env, config, nodes) = (self.env.clone(), self.config.clone(), self.nodes.clone());
+        let env = self.env.clone();
+        let config = self.config.clone();
+        let nodes = self.nodes.clone();
         RingAccess { env, config, nodes, clerk: self.clerk(), ..*self }
     }
 }

@@ -28,7 +28,9 @@ pub async fn scan<E: From<RingError>>(
     ScanRange { prefix, after, limit }: ScanRange,
     mut visit: impl FnMut(Vec<(Bytes, Object)>) -> Result<(), E>,
 ) -> Result<bool, E> {
-    let (mut left, mut more, mut next) = (limit, false, Some(after));
+    let mut left = limit;
+    let mut more = false;
+    let mut next = Some(after);
     while !more && let Some(after) = next {
         let mut page = ring.page(prefix.clone(), after).await?;
         more = page.objects.len() > left;
@@ -93,7 +95,8 @@ pub async fn restore<E: From<RingError>>(
 }
 
 async fn merge(ring: &RingAccess, key: Bytes, object: Object) -> Result<(), RingError> {
-    let (mut clerk, deadline) = (ring.clerk().with_overtime(), ring.deadline());
+    let mut clerk = ring.clerk().with_overtime();
+    let deadline = ring.deadline();
     loop {
         match clerk.restore(key.clone(), object.clone(), deadline).await {
             Err(RingError::Unknown) if ring.env.now() < deadline => {}

@@ -21,7 +21,8 @@ pub(super) struct RingSurvey {
 
 impl RingSurvey {
     pub(super) async fn of(ring: &RingAccess, nodes: &[NodeId]) -> RingSurvey {
-        let (clerk, mut survey) = (ring.clerk(), RingSurvey::default());
+        let clerk = ring.clerk();
+        let mut survey = RingSurvey::default();
         let replies = join_all(nodes.iter().map(|node| clerk.survey(*node))).await;
         for (status, boot) in replies.into_iter().flatten() {
             survey.boots.extend(boot.map(|boot| (status.node, boot)));
@@ -69,11 +70,13 @@ impl RingSurvey {
             false => !self.replies(**node) || is_refilling(node),
         });
         let all = BTreeSet::from_iter(unreliable.map(|it| *it.0).chain(lost.iter().copied()));
-        let (n, quorums) = (ring.config.n, ring.config.quorums);
+        let n = ring.config.n;
+        let quorums = ring.config.quorums;
         let w = if bug!(ring.env.tuning(), operations::N_COPIES_ASSUMED) { n } else { quorums.w };
         let [certain, possible] = [n, w].map(|it| view.share_with_homes(&all, it));
         let what = if certain > 0.0 && certain < possible {
-            let (certain, possible) = (percent(certain), percent(possible));
+            let certain = percent(certain);
+            let possible = percent(possible);
             format!("all copies of {certain} of the keys, and of recent writes to {possible}")
         } else if certain > 0.0 {
             format!("all copies of {} of the keys", percent(certain))

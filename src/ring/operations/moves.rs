@@ -119,7 +119,8 @@ async fn require_room(
     (id, count): (NodeId, u32),
 ) -> Result<(), ProcedureError> {
     let loads = status.members.values().filter_map(|member| member.load.as_ref());
-    let (config, stored) = (site.connect()?.config, loads.map(|load| load.total().bytes).sum());
+    let config = site.connect()?.config;
+    let stored = loads.map(|load| load.total().bytes).sum();
     let added = added_bytes(&config, status.table(), (id, site.zone_of(id), count), stored);
     for (node, room) in site.rooms(added.keys().copied().collect()).await {
         if added[&node] > room {
@@ -142,7 +143,8 @@ fn added_bytes(
     (id, zone, count): (NodeId, u32, u32),
     stored: u64,
 ) -> BTreeMap<NodeId, u64> {
-    let (before, mut added) = (RingView::new(config, table.clone()), BTreeMap::new());
+    let before = RingView::new(config, table.clone());
+    let mut added = BTreeMap::new();
     let row = table.entry(id).or_insert_with(|| Member::seed(zone, 0));
     // A repetition only waits.
     if row.target == count {
@@ -151,7 +153,8 @@ fn added_bytes(
     (row.virtual_nodes, row.target, row.has_left) = (count, count, count == 0);
     let after = RingView::new(config, table);
     for position in (0..SAMPLES).map(|nth| nth * (u64::MAX / SAMPLES)) {
-        let (old, new) = (before.homes_at(position), after.homes_at(position));
+        let old = before.homes_at(position);
+        let new = after.homes_at(position);
         for home in new.all().iter().filter(|home| !old.contains(**home)) {
             *added.entry(*home).or_default() += stored / config.n as u64 / SAMPLES;
         }
@@ -166,7 +169,8 @@ async fn move_to(
     target: MoveTarget,
 ) -> Result<(), ProcedureError> {
     let ring = site.connect()?;
-    let (clerk, deadline) = (ring.clerk(), ring.deadline());
+    let clerk = ring.clerk();
+    let deadline = ring.deadline();
     let mut begun = Err(RingError::Unknown);
     while begun == Err(RingError::Unknown) && ring.env.now() < deadline {
         begun = clerk.start_move(id, target, deadline).await;

@@ -146,7 +146,8 @@ fn remaining_differences(
     peers: &mut BTreeSet<NodeId>,
 ) -> Option<String> {
     let is_equal = |peer: &NodeId| {
-        let (own, theirs) = (statuses.get(&id)?, statuses.get(peer)?);
+        let own = statuses.get(&id)?;
+        let theirs = statuses.get(peer)?;
         let root = |of: &RingStatus, with| of.members.get(with).map_or(0, |it| it.merkle_root);
         Some(own.table() == theirs.table() && root(own, peer) == root(theirs, &id))
     };

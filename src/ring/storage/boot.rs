@@ -82,7 +82,8 @@ impl RingStart {
             changes.into_iter().for_each(|record| store.replay(&view, record));
             // A node that repairs itself starts twice in one boot.
             let rng = env.rng(&format!("ring {}", env.next_id_in_boot()));
-            let (settings, state) = ((config.clone(), env.tuning()), (view, store, Some(stamps)));
+            let settings = (config.clone(), env.tuning());
+            let state = (view, store, Some(stamps));
             let node = RingNode::recovered(settings, state, env.now(), rng);
             node.store.check()?;
             Ok((node, RingStorage::new(self, files, persister, stored)))
@@ -142,7 +143,8 @@ fn snapshot_of(index: Index) -> SnapshotId {
 
 /// Builds the checkpoint with this number again. The damaged one stays until the copy is durable.
 fn copy_readable(files: &mut Files, index: Index, view: &RingView) -> Result<Stored, EngineError> {
-    let (names, mut damaged) = (files.disk.list()?, Checkpoint::default());
+    let names = files.disk.list()?;
+    let mut damaged = Checkpoint::default();
     let snapshot = names.iter().find(|name| SnapshotId::parse(name) == Some(snapshot_of(index)));
     if let Some(name) = engine_file(&names, index) {
         match files.open_despite_damage(name) {
@@ -154,7 +156,8 @@ fn copy_readable(files: &mut Files, index: Index, view: &RingView) -> Result<Sto
     } else if let Some(name) = snapshot {
         files.disk.rename(name, UNREADABLE)?;
     }
-    let (label, mut store) = (Label { index, ..Label::default() }, ObjectStore::new(false));
+    let label = Label { index, ..Label::default() };
+    let mut store = ObjectStore::new(false);
     let engine = files.new_engine()?;
     let commit = |store: &mut ObjectStore| {
         let batch = store.take_batch(label);

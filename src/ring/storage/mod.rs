@@ -148,7 +148,8 @@ impl RingStorage {
             && timer.poll_unpin(context).is_ready()
         {
             self.room_check = None;
-            let (changes, short) = (labrpc::lock(node).store.changed_bytes, 2 * room.margin);
+            let changes = labrpc::lock(node).store.changed_bytes;
+            let short = 2 * room.margin;
             room.set_changes(changes);
             room.settle();
             if changes > 0 && room.spare(short) < short
@@ -180,7 +181,8 @@ impl RingStorage {
             }
             records.iter().for_each(|record| encoded.push(record));
         };
-        let (mut encoded, mut replaces) = (EncodedRecords::default(), false);
+        let mut encoded = EncodedRecords::default();
+        let mut replaces = false;
         match self.phase {
             CheckpointPhase::Committing(_)
                 if bug!(node.tuning, operations::RECORDS_LOST_AT_CHECKPOINT) => {}

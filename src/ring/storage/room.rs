@@ -104,7 +104,8 @@ impl Doorkeeper<'_> {
                 verdict
             }
             RingMessage::Store { key, object, .. } => {
-                let (bytes, stored) = (key.len() as u64 + object.size(), node.store.summary(key));
+                let bytes = key.len() as u64 + object.size();
+                let stored = node.store.summary(key);
                 let grows = !object.is_tombstone() && stored.is_none_or(|it| it.size <= bytes);
                 self.judge(node, bytes, grows.then_some(0))
             }

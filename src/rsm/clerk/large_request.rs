@@ -53,8 +53,9 @@ impl<M: StateMachine> ServiceClerk<M> {
         body: Bytes,
         end: Time,
     ) -> Option<FinalResponse<M>> {
-        let (env, server, timeout) =
-            (&self.env, self.presumed_leader(), self.config.attempt_timeout);
+        let env = &self.env;
+        let server = self.presumed_leader();
+        let timeout = self.config.attempt_timeout;
         // Followers may name a leader forever that this clerk cannot reach.
         let end = end.min(env.now() + LONGEST_DELAY + longest_crossing(body.len() as u64));
         let after = |span| end.min(env.now() + span);
@@ -65,7 +66,8 @@ impl<M: StateMachine> ServiceClerk<M> {
         let mut give_up = if has_no_choice { end } else { after(patience) };
         let size = body.len();
         let mut call = env.start_call(server, kind, body, after(timeout));
-        let (mut probes, mut is_overtaken) = (FuturesUnordered::new(), false);
+        let mut probes = FuturesUnordered::new();
+        let mut is_overtaken = false;
         let verdict = loop {
             let event = if probes.is_empty() {
                 Either::Left((&mut call).await)

@@ -64,7 +64,8 @@ impl<M: StateMachine> ServiceClerk<M> {
         if self.cautious_until == Time::ZERO || !M::adds_data(command) {
             return Ok(());
         }
-        let (now, size) = (self.env.now(), labgob::encode(command).map_or(0, |it| it.len()));
+        let now = self.env.now();
+        let size = labgob::encode(command).map_or(0, |it| it.len());
         let deadline = now + self.config.attempt_timeout;
         if now < self.cautious_until
             && let Some(report) = RoomReport::ask(&self.env, self.presumed_leader(), deadline).await

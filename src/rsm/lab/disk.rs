@@ -181,7 +181,8 @@ pub struct ServiceDisk {
 impl ServiceDisk {
     pub fn new(node: NodeId, comparable: Comparable) -> ServiceDisk {
         let snapshots = SnapshotReader::new(node, Some(comparable));
-        let (log, reported) = (DiskFollower::new(node, true), Recovered::default());
+        let log = DiskFollower::new(node, true);
+        let reported = Recovered::default();
         ServiceDisk { node, log, snapshots, reported }
     }
 }

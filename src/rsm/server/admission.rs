@@ -152,11 +152,14 @@ impl<M: StateMachine> Driver<M> {
         // A member without room for entries is as good as down, and a minority may be down.
         let is_minority =
             2 * self.admission.peers.values().filter(is_exhausted).count() < members.len();
-        let (me, now) = (self.env.id(), self.env.now());
+        let me = self.env.id();
+        let now = self.env.now();
         for member in members.into_iter().filter(|member| *member != me) {
-            let (accepted, step) = (self.admission.accepted, self.admission.room.step());
+            let accepted = self.admission.accepted;
+            let step = self.admission.room.step();
             let peer = self.admission.peers.entry(member).or_default();
-            let (since, age) = (accepted.saturating_sub(peer.applied), now.since(peer.asked_at));
+            let since = accepted.saturating_sub(peer.applied);
+            let age = now.since(peer.asked_at);
             let spare = peer.report.as_ref().map_or(u64::MAX, |it| it.spare.saturating_sub(since));
             if let Some(report) =
                 peer.report.as_ref().filter(|it| !(it.is_exhausted && is_minority))
@@ -174,7 +177,8 @@ impl<M: StateMachine> Driver<M> {
     }
 
     fn ask_for_room(&mut self, member: NodeId) {
-        let (env, asked_at) = (self.env.clone(), self.env.now());
+        let env = self.env.clone();
+        let asked_at = self.env.now();
         let applied = self.admission.accepted - self.admission.unapplied_cost;
         self.admission.questions.push(Box::pin(async move {
             let report = RoomReport::ask(&env, member, asked_at + CHECK_INTERVAL).await;

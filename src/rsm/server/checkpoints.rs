@@ -106,7 +106,8 @@ impl Checkpoints {
 
     fn expire_exports(&mut self, env: &Env) {
         let lease = settings::EXPORT_LEASE_MILLIS.limit(&env.tuning(), EXPORT_LEASE_MILLIS);
-        let (now, lease) = (env.now(), Duration::from_millis(lease));
+        let now = env.now();
+        let lease = Duration::from_millis(lease);
         self.exports.retain(|_, (_, _, used)| now.since(*used) < lease);
     }
 }
@@ -148,7 +149,8 @@ impl<M: StateMachine> Driver<M> {
 
     /// Begins a checkpoint if one would return room. Returns whether one is under way.
     pub(super) fn begin_to_make_room(&mut self) -> bool {
-        let (it, room) = (&mut self.checkpoints, &self.admission.room);
+        let it = &mut self.checkpoints;
+        let room = &self.admission.room;
         // An export keeps old rows in the file, also after its backup has ended.
         it.exports.retain(|_, (_, _, used)| self.env.now().since(*used) < SHORT_EXPORT_LEASE);
         if it.committing.is_none() && !room.has_claim() {
@@ -255,11 +257,13 @@ impl<M: StateMachine> Driver<M> {
 
     /// Answers a request for a chunk of a checkpoint.
     pub(super) fn export(&mut self, request: labrpc::Request, index: Index, offset: u64) {
-        let (checkpoints, now) = (&mut self.checkpoints, self.env.now());
+        let checkpoints = &mut self.checkpoints;
+        let now = self.env.now();
         checkpoints.expire_exports(&self.env);
         let mut chosen = index;
         if offset == 0 {
-            let (latest, (since, members)) = (&checkpoints.latest, &*self.node.membership());
+            let latest = &checkpoints.latest;
+            let (since, members) = &*self.node.membership();
             let recorded = if !latest.is_saved && *since <= latest.last().index {
                 let meta = SnapshotMeta { last: latest.last(), membership: members.clone() };
                 Some((meta, latest.clone()))
@@ -285,7 +289,8 @@ impl<M: StateMachine> Driver<M> {
         };
         *used = now;
         let read = checkpoints.storage.read_chunk(stored, offset, checkpoints.chunk);
-        let (env, snapshot) = (self.env.clone(), snapshot.clone());
+        let env = self.env.clone();
+        let snapshot = snapshot.clone();
         self.env.spawn(async move {
             let (data, done) = read.await;
             let chunk = Box::new(ExportedChunk { snapshot, offset, data, done });

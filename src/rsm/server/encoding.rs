@@ -18,7 +18,9 @@ pub(super) fn encoded(command: &LogCommand<impl serde::Serialize>) -> Bytes {
 #[test]
 fn the_driver_can_rely_on_the_encodings_of_commands() {
     use crate::rsm::{Request, SessionId};
-    let (session, seq, command) = (SessionId(300), 7, "put");
+    let session = SessionId(300);
+    let seq = 7;
+    let command = "put";
     let request = labgob::encode(&Request::<_, ()>::Operate { session, seq, command }).unwrap();
     assert_eq!(encoded(&LogCommand::Operate { session, seq, command }), request);
     assert!(is_sessionless(&Payload::Command(encoded(&LogCommand::Sessionless(command)))));

@@ -187,7 +187,8 @@ impl<M: StateMachine> Driver<M> {
         };
         // Round up: the state must not seem newer than it is.
         let age_millis = age.as_nanos().div_ceil(1_000_000) as u64;
-        let (server, index) = (self.env.id(), self.replica.applied());
+        let server = self.env.id();
+        let index = self.replica.applied();
         let answer = self.run_query(query);
         self.respond(request, Response::StaleRead { server, index, age_millis, answer });
     }

@@ -52,7 +52,8 @@ impl Reconciling {
 impl<M: StateMachine> Driver<M> {
     pub(super) fn poll_reconciler(&mut self, context: &mut Context<'_>) -> bool {
         let Some(reconciler) = &mut self.reconciler else { return false };
-        let (it, leader_term) = (&mut self.reconciling, self.leader_term);
+        let it = &mut self.reconciling;
+        let leader_term = self.leader_term;
         it.waiting.retain(|command| command.leader_term == leader_term);
         it.backoff.take_if(|backoff| backoff.poll_unpin(context).is_ready());
         if !it.waiting.is_empty() {
@@ -85,7 +86,8 @@ impl<M: StateMachine> Driver<M> {
     }
 
     fn propose_waiting(&mut self) -> bool {
-        let (it, applied) = (&mut self.reconciling, self.replica.applied());
+        let it = &mut self.reconciling;
+        let applied = self.replica.applied();
         if it.waiting.is_empty() || it.backoff.is_some() && it.applied == applied {
             return false;
         }

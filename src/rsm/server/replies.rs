@@ -119,7 +119,11 @@ impl<M: StateMachine> Driver<M> {
     }
 
     #[track_caller]
-    pub(super) fn respond(&self, request: &labrpc::Request, response: Response<&M::Reply, M::Answer>) {
+    pub(super) fn respond(
+        &self,
+        request: &labrpc::Request,
+        response: Response<&M::Reply, M::Answer>,
+    ) {
         // After a failed read, the response may be wrong. The server is about to stop.
         if self.replica.view().check().is_err() {
             return;

@@ -67,7 +67,8 @@ pub(super) async fn boot(
     let peers = config.membership.members().chain(options.peers.iter().copied()).collect();
     let repair = Repair { env, files, peers };
     let attempt = |has_new_log| {
-        let (read, repair) = (Recovery::read(env, config.clone(), options.clone()), &repair);
+        let read = Recovery::read(env, config.clone(), options.clone());
+        let repair = &repair;
         async move { Boot { env, files, recovery: read.await? }.run(repair, has_new_log).await }
     };
     match attempt(false).await {

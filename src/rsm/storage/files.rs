@@ -80,7 +80,8 @@ pub(crate) struct Files {
 
 impl Files {
     pub fn new(env: &Env, owner: &str, config: ServiceConfig) -> Self {
-        let (disk, snapshots) = (env.blocking_disk(), Snapshots::new(env.disk(), owner));
+        let disk = env.blocking_disk();
+        let snapshots = Snapshots::new(env.disk(), owner);
         Files {
             disk,
             snapshots,
@@ -154,7 +155,8 @@ impl Files {
             let head = Some(previous.checkpoint().head);
             engine.commit(&Batch { head, ..Batch::clone(batch) })?;
         }
-        let (index, room) = (batch.label.index, self.room.for_files());
+        let index = batch.label.index;
+        let room = self.room.for_files();
         if file.is_some() {
             self.room.claim_for_changes(index);
         }
@@ -166,7 +168,8 @@ impl Files {
             }
             self.room.drop_claim();
             let base = unsaved.as_ref().map_or(&previous.view, |it| &it.base).clone();
-            let (batch, retry) = (batch.clone(), (self.room.for_files(), retry_at));
+            let batch = batch.clone();
+            let retry = (self.room.for_files(), retry_at);
             return Ok(Some(previous.with_unsaved(UnsavedChanges { base, batch, bytes, retry })));
         };
         let mut stored = Stored::new(checkpoint, engine.clone(), file.clone());
@@ -213,7 +216,8 @@ impl Files {
         let Some((draft, received)) = draft.zip(received) else {
             return self.remove(|name| name.starts_with(INCOMING)).map(|()| None);
         };
-        let (last, loader) = (draft.last(), Loader::resume(received));
+        let last = draft.last();
+        let loader = Loader::resume(received);
         self.room.set_received(received);
         self.receiving =
             Some(Receiving { committed: received, ..Receiving::new(last, draft.engine, loader) });
@@ -236,7 +240,8 @@ impl Files {
         }
         let receiving = self.receiving.as_mut().ok_or(Malformed)?;
         receiving.loader.push(&chunk.data)?;
-        let (EntryId { term, index }, loaded) = (receiving.last, receiving.loader.loaded());
+        let EntryId { term, index } = receiving.last;
+        let loaded = receiving.loader.loaded();
         if chunk.done {
             receiving.loader.check_end()?;
         } else if loaded - receiving.committed < self.config.engine.snapshot_batch_bytes() {
@@ -265,7 +270,8 @@ impl Files {
     /// Commits the loaded chunks. After the last one, returns the durable checkpoint.
     fn save_received(&mut self) -> Result<Option<Stored>, EngineError> {
         let receiving = self.receiving.as_mut().ok_or(Malformed)?;
-        let (batch, engine) = (receiving.unsaved.as_ref().ok_or(Malformed)?, &receiving.engine);
+        let batch = receiving.unsaved.as_ref().ok_or(Malformed)?;
+        let engine = &receiving.engine;
         receiving.lacks_room = false;
         let checkpoint = match self.room.is_known() {
             true => engine.commit_unless_full(batch)?,
@@ -352,7 +358,8 @@ impl Files {
         if self.is_as_configured(&stored) {
             return Ok(stored);
         }
-        let (mut offset, length) = (0, stream::copy_chunk_size(&self.tuning) as u64);
+        let mut offset = 0;
+        let length = stream::copy_chunk_size(&self.tuning) as u64;
         loop {
             let (data, done) = stored.read(offset, length, &self.tuning)?;
             let chunk = ReceivedChunk { snapshot: stored.last(), offset, done, data };

@@ -127,7 +127,8 @@ impl Storage {
             ..KeptCheckpoints::default()
         };
         let (jobs, queue) = mpsc::unbounded();
-        let (shared, room) = (Mutex::new(shared).into(), lock(&files).room.clone());
+        let shared = Mutex::new(shared).into();
+        let room = lock(&files).room.clone();
         room.set_state(&stored);
         let storage = Storage { env: env.clone(), config, jobs, shared, room };
         env.spawn(work(env.clone(), files, queue));
@@ -146,7 +147,8 @@ impl Storage {
         room.set_state(stored);
         let stored = BTreeMap::from([(stored.last(), stored.clone())]);
         let shared = Mutex::new(KeptCheckpoints { stored, ..KeptCheckpoints::default() }).into();
-        let ((jobs, queue), config) = (mpsc::unbounded(), lock(&files).config);
+        let (jobs, queue) = mpsc::unbounded();
+        let config = lock(&files).config;
         let storage = Storage { env: env.clone(), config, jobs, shared, room };
         (storage, first_failure(env.clone(), files, queue).boxed())
     }
@@ -186,7 +188,8 @@ impl Storage {
         pause: Duration,
     ) -> Option<BoxFuture<'static, bool>> {
         stored.file.as_ref()?;
-        let (storage, engine) = (self.clone(), stored.engine.clone());
+        let storage = self.clone();
+        let engine = stored.engine.clone();
         Some(Box::pin(async move {
             storage.env.sleep(pause).await;
             let job = move |Files { room, .. }: &mut Files| {
@@ -242,10 +245,12 @@ impl Storage {
         previous: &Arc<Stored>,
         batch: Arc<Batch>,
     ) -> BoxFuture<'static, Arc<Stored>> {
-        let (previous, storage) = (previous.clone(), self.clone());
+        let previous = previous.clone();
+        let storage = self.clone();
         let attempt = move || {
-            let (previous, batch, shared) =
-                (previous.clone(), batch.clone(), storage.shared.clone());
+            let previous = previous.clone();
+            let batch = batch.clone();
+            let shared = storage.shared.clone();
             let is_limited = storage.room.is_known();
             let retry_at =
                 if is_limited { storage.env.now() + IDLE_PAUSES * ROOM_PAUSE } else { Time::NEVER };
@@ -254,7 +259,9 @@ impl Storage {
                 Ok(stored.map(|it| if it.is_saved { keep(&shared, it) } else { Arc::new(it) }))
             })
         };
-        let (mut job, env, room) = (attempt(), self.env.clone(), self.room.clone());
+        let mut job = attempt();
+        let env = self.env.clone();
+        let room = self.room.clone();
         Box::pin(async move {
             loop {
                 if let Some(stored) = job.await {
@@ -299,11 +306,13 @@ impl Storage {
     ) -> BoxFuture<'static, (Bytes, bool)> {
         let turn = self.config.engine.transfer_rate.map(|rate| {
             let next = &mut lock(&self.shared).next_chunk_at;
-            let (at, unused) = (self.env.now().max(*next), transfer_time(length, rate));
+            let at = self.env.now().max(*next);
+            let unused = transfer_time(length, rate);
             *next = at + unused;
             ChunkTurn { shared: self.shared.clone(), at, unused }
         });
-        let (storage, stored) = (self.clone(), stored.clone());
+        let storage = self.clone();
+        let stored = stored.clone();
         Box::pin(async move {
             if let Some(turn) = turn {
                 turn.wait(&storage.env).await;
@@ -411,7 +420,8 @@ impl SnapshotStore for Storage {
         // The snapshot brings another head.
         self.swap_spare_head(Bytes::new());
         lock(&self.shared).has_received = true;
-        let (shared, bytes) = (self.shared.clone(), chunk.data.len() as u64);
+        let shared = self.shared.clone();
+        let bytes = chunk.data.len() as u64;
         let job = self.run(move |files| {
             let outcome = files.receive(&chunk);
             keep_received(files, outcome, shared, RECEIVER_PAUSES)
@@ -420,7 +430,8 @@ impl SnapshotStore for Storage {
     }
 
     fn persist(&mut self, write: &SnapshotWrite, needed: &[EntryId]) -> PersistSteps {
-        let (storage, meta) = (self.clone(), write.meta.clone());
+        let storage = self.clone();
+        let meta = write.meta.clone();
         let is_needed = |last: &EntryId| needed.contains(last) || last.index > meta.last.index;
         lock(&self.shared).stored.retain(|last, _| is_needed(last));
         let before = match write.source {
@@ -430,7 +441,8 @@ impl SnapshotStore for Storage {
         };
         let is_installed = matches!(write.source, SnapshotSource::Leader(_));
         let after = async move {
-            let (last, mut shared) = (meta.last, lock(&storage.shared));
+            let last = meta.last;
+            let mut shared = lock(&storage.shared);
             shared.recorded = shared.stored.get(&last).map(|stored| (meta, stored.clone()));
             // A follower sends no snapshots. Its old engine has a file and a cache to give up.
             shared.stored.retain(|other, _| !is_installed || other.index >= last.index);

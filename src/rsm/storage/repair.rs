@@ -53,7 +53,8 @@ impl Repair<'_> {
         log: &Recovery,
     ) -> Result<(Stored, SnapshotMeta), BootError> {
         self.env.emit(&Event::RepairStarted { why: why.into() });
-        let (base, last) = (log.saved().base(), log.saved().last());
+        let base = log.saved().base();
+        let last = log.saved().last();
         if base == EntryId::ZERO {
             // The log still has every entry.
             return Ok((Stored::latest(MemoryEngine::default(), None)?, SnapshotMeta::default()));
@@ -105,7 +106,10 @@ impl Repair<'_> {
                      restore a backup"
                 ))
             })?;
-            let (meta, offset, done, data) = (chunk.snapshot, chunk.offset, chunk.done, chunk.data);
+            let meta = chunk.snapshot;
+            let offset = chunk.offset;
+            let done = chunk.done;
+            let data = chunk.data;
             let chunk = ReceivedChunk { snapshot: meta.last, offset, done, data };
             let receive = move |files: &mut Files| files.receive(&chunk);
             if let Some(stored) = super::run_job(self.env, self.files, receive).await? {

@@ -119,7 +119,8 @@ impl RoomGauge {
 
 impl Room {
     pub(super) fn new(env: &Env) -> Room {
-        let (disk, tuning) = (env.blocking_disk(), env.tuning());
+        let disk = env.blocking_disk();
+        let tuning = env.tuning();
         let margin = settings::ROOM_MARGIN_BYTES.limit(&tuning, MARGIN);
         let free = if bug!(tuning, room::FREE_ROOM_IGNORED) { None } else { disk.free_bytes() };
         let gauge = free.map(|free| RoomGauge {
@@ -263,7 +264,8 @@ impl Room {
     /// Keeps room for the checkpoint with this index, until the log has recorded it.
     pub(super) fn claim(&self, index: Index, bytes: u64) {
         self.with((), |it| {
-            let (bytes, free) = (bytes.min(it.for_files()), it.free);
+            let bytes = bytes.min(it.for_files());
+            let free = it.free;
             it.claim = (index > it.recorded).then_some(CheckpointClaim { index, bytes, free });
             it.is_blocked = false;
         });

@@ -49,7 +49,9 @@ impl Storage {
         let listed = self.run(|files| Ok((files.disk.list()?, files.owner.clone())));
         let (names, owner) = listed.await;
         for name in names {
-            let (disk, file, owner) = (self.env.blocking_disk(), name.clone(), owner.clone());
+            let disk = self.env.blocking_disk();
+            let file = name.clone();
+            let owner = owner.clone();
             match self.env.run_blocking(move || verify_live_file(&disk, &file, &owner)).await {
                 Ok(None) => continue,
                 Ok(Some(bytes)) => {
@@ -83,7 +85,8 @@ impl Storage {
         let step = settings::SCRUB_STEP_BYTES.limit(&self.env.tuning(), STEP);
         let mut next = Some(RowKey::default());
         while next.is_some() {
-            let (pinned, since) = (self.newest(), self.env.now());
+            let pinned = self.newest();
+            let since = self.env.now();
             let Some(file) = pinned.file.clone() else { break };
             // In one job, so that both concern the same commit.
             let engine = pinned.engine.clone();
@@ -93,7 +96,8 @@ impl Storage {
             while self.env.now().since(since) < MAX_PIN
                 && let Some(from) = next.take()
             {
-                let (stored, start) = (stored.clone(), self.env.now());
+                let stored = stored.clone();
+                let start = self.env.now();
                 let read = self.env.run_blocking(move || read_rows(&stored, from, step)).await;
                 // A snapshot has replaced the engine, and the old file may be gone.
                 if self.newest().file != pinned.file {
@@ -117,7 +121,8 @@ fn read_rows(
     (table, key): RowKey,
     step: u64,
 ) -> Result<(u64, Option<RowKey>), EngineError> {
-    let (view, mut bytes) = (&stored.view, 0);
+    let view = &stored.view;
+    let mut bytes = 0;
     let next = view.rows(table, key).find_map(|(table, key, value)| {
         let is_full = bytes >= step;
         bytes += if is_full { 0 } else { (key.len() + value.len()) as u64 };

@@ -47,9 +47,11 @@ impl Stored {
         let fixed_cost =
             if file.is_some() { checkpoint.head.len() as u64 } else { stream::size(&checkpoint) };
         let Checkpoint { label, head, view } = checkpoint;
-        let (head_len, head) = (head.len(), Mutex::new(Some(head)));
+        let head_len = head.len();
+        let head = Mutex::new(Some(head));
         let encoder = Mutex::new(Encoder::without_head(head_len as u64));
-        let (is_saved, unsaved) = (true, None);
+        let is_saved = true;
+        let unsaved = None;
         Stored { label, view, head, head_len, engine, file, fixed_cost, encoder, is_saved, unsaved }
     }
 
@@ -130,7 +132,8 @@ impl Stored {
 
     /// A table seems to end at a damaged page. Only the view knows the difference.
     pub(super) fn encode(&self, offset: u64, length: u64, tuning: &Tuning) -> (Bytes, bool) {
-        let (head, rows) = (|range| self.head_part(range), |table, key| self.view.rows(table, key));
+        let head = |range| self.head_part(range);
+        let rows = |table, key| self.view.rows(table, key);
         lock(&self.encoder).tune(tuning).read_with_head((offset, length), head, rows)
     }
 }

@@ -101,7 +101,8 @@ impl Clerk {
     ) -> Result<Scanned, Failure> {
         let mut deadline = self.env.now() + self.retry_policy.deadline;
         let shards = self.shard_count(deadline).await?;
-        let (mut cursor, limit) = (ScanCursor::new(prefix, after), self.page_limit(limit));
+        let mut cursor = ScanCursor::new(prefix, after);
+        let limit = self.page_limit(limit);
         // Hashing spreads the keys. A shard seldom has two standard deviations above the mean.
         let mean = limit.div_ceil(shards as u64);
         let share = (mean + 2 * mean.isqrt()).max(FEW_KEYS).min(limit);
@@ -167,7 +168,8 @@ impl Clerk {
         limit: u64,
         deadline: &mut Time,
     ) -> Result<ShardPage, Failure> {
-        let (shard, prefix) = (ShardId(shard as u32), cursor.prefix.clone());
+        let shard = ShardId(shard as u32);
+        let prefix = cursor.prefix.clone();
         let request = Request::Query(match cursor.after.clone() {
             None => GroupQuery::Scan { shard, prefix, limit },
             Some(after) => GroupQuery::ScanAfter { shard, prefix, after, limit },

@@ -84,7 +84,8 @@ impl LabService for ShardlabShards {
         observer: Observer,
     ) -> BoxFuture<'static, Result<Node, BootError>> {
         Box::pin(async move {
-            let (group, servers) = (setup.group, setup.servers.clone());
+            let group = setup.group;
+            let servers = setup.servers.clone();
             let server = if group == MASTER {
                 // Every client of the store registers with the controller. With the limit of the
                 // plan, these registrations would keep evicting the session of the administrator.

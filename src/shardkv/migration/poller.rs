@@ -29,7 +29,8 @@ impl ConfigPoller {
                 Ok((_, config)) if config.num >= num => {
                     let Some(why) = adoption_error(&config, shard_count) else { return config };
                     if !std::mem::replace(&mut reported, true) {
-                        let (group, config) = (self.config.group.0, config.num.0);
+                        let group = self.config.group.0;
+                        let config = config.num.0;
                         self.env.emit(&Event::ShardConfigRefused { group, config, why });
                     }
                 }

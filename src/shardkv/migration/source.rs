@@ -82,8 +82,9 @@ impl SourceClient {
     /// The source does not have the shard, or sent an invalid piece, for the `times`th time.
     async fn on_missing(&mut self, shard: ShardId, times: u32) {
         if times == MISSING_REPORT_AFTER {
-            let (group, from, frozen) =
-                (self.config.group.0, self.source.group.0, self.source.config.0);
+            let group = self.config.group.0;
+            let from = self.source.group.0;
+            let frozen = self.source.config.0;
             self.env.emit(&Event::ShardMissing { group, shard: shard.0, from, frozen });
         }
         self.refresh_servers().await;
@@ -128,7 +129,8 @@ impl SourceClient {
             self.source.servers.extend(self.clerk.unlisted_leader);
         }
         if let Some(&server) = self.source.servers.get(known) {
-            let (env, servers) = (self.env.clone(), self.source.servers.clone());
+            let env = self.env.clone();
+            let servers = self.source.servers.clone();
             self.clerk = ServiceClerk::new(env, servers, MIGRATION_KINDS, self.timing.retry_policy);
             self.clerk.presume_leader(server);
         }
@@ -144,6 +146,7 @@ pub fn backoff(initial: Duration, failures: u32) -> Duration {
 /// that runs another version may answer with anything, and an empty piece would be proposed to the
 /// log again and again.
 fn is_valid_piece(offset: u64, total: u64, piece: &[u8]) -> bool {
-    let (size, end) = (piece.len() as u64, offset.saturating_add(piece.len() as u64));
+    let size = piece.len() as u64;
+    let end = offset.saturating_add(piece.len() as u64);
     (1..=MAX_PIECE).contains(&size) && end <= total
 }

@@ -144,13 +144,17 @@ mod tests {
     fn a_far_piece_is_found_in_several_bounded_steps() {
         let mut shard = Shard::empty();
         for nth in 0..14 {
-            let (key, value) = (vec![nth].into(), vec![nth; MAX_VALUE].into());
+            let key = vec![nth].into();
+            let value = vec![nth; MAX_VALUE].into();
             shard.kv.apply(Index(1), &KvCommand::Put { key, value });
         }
-        let (whole, frozen, offset) = (shard.save(), Frozen::new(None, shard), 13 << 20);
+        let whole = shard.save();
+        let frozen = Frozen::new(None, shard);
+        let offset = 13 << 20;
         let answers: Vec<_> =
             (0..6).map(|_| frozen.piece(offset as u64, 100, &Tuning::default())).collect();
-        let (total, piece) = (whole.len() as u64, whole[offset..offset + 100].to_vec().into());
+        let total = whole.len() as u64;
+        let piece = whole[offset..offset + 100].to_vec().into();
         assert_eq!(answers[..2], [None, None]);
         assert_eq!(answers[5], Some(GroupAnswer::Chunk { total, piece }));
     }

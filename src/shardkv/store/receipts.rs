@@ -100,7 +100,8 @@ impl Receipts {
             }
         }
         let executed = Executed { group: executed.group, reply };
-        let (nth, command_digest) = (self.next(), digest::of(command));
+        let nth = self.next();
+        let command_digest = digest::of(command);
         let receipt = Receipt { nth, command: command_digest, index, executed };
         self.insert(id(token, command), receipt);
         while self.order.len() > settings::RECEIPTS.limit(&self.tuning, MAX_RECEIPTS)
@@ -181,7 +182,8 @@ mod tests {
 
     #[test]
     fn a_token_identifies_one_command_for_a_key() {
-        let (token, mut receipts) = (Bytes::from("a"), Receipts::default());
+        let token = Bytes::from("a");
+        let mut receipts = Receipts::default();
         assert_eq!(receipts.find(&token, &put("k", "1")), None);
         receipts.record(&token, &put("k", "1"), Index(7), &written(3));
         let receipts = reloaded(&receipts);
@@ -199,7 +201,8 @@ mod tests {
             let reply = KvReply::Batch(vec![TxnReply::Committed(vec![result])]);
             Executed { group: GroupId(1), reply }
         };
-        let (token, mut receipts) = (Bytes::from("a"), Receipts::default());
+        let token = Bytes::from("a");
+        let mut receipts = Receipts::default();
         let batch = KvCommand::Batch(vec![TxnOp::get("k").into()]);
         receipts.record(&token, &batch, Index(7), &executed(Some("large".into())));
         assert_eq!(receipts.find(&token, &batch), Some((Index(7), executed(None))));
@@ -226,7 +229,9 @@ mod tests {
     #[test]
     fn saved_receipts_are_rejected_if_they_are_out_of_order_or_repeat_a_token() {
         let last_of = |tokens: &[&'static str]| {
-            let (mut receipts, mut bytes, mut start) = (Receipts::default(), Vec::new(), 0);
+            let mut receipts = Receipts::default();
+            let mut bytes = Vec::new();
+            let mut start = 0;
             for token in tokens {
                 receipts.record(&Bytes::from(*token), &put("k", "1"), Index(1), &written(1));
                 start = std::mem::take(&mut bytes).len();
@@ -235,7 +240,8 @@ mod tests {
             bytes.split_off(start)
         };
         let loads = |receipts: [&[u8]; 2]| Receipts::load(&receipts.concat()).is_ok();
-        let (first, third) = (last_of(&["a"]), last_of(&["a", "b", "c"]));
+        let first = last_of(&["a"]);
+        let third = last_of(&["a", "b", "c"]);
         assert!(loads([&first, &third]) && !loads([&third, &first]));
         assert!(!loads([&first, &last_of(&["b", "a"])]));
     }

@@ -177,7 +177,8 @@ const fn not_ready(config: u64) -> GroupReply {
 
 /// Groups 1 and 2. Group 1 owns all shards, with the value `x` in each.
 fn two_groups() -> (Group, Group) {
-    let (mut one, mut two) = (Group::of(1), Group::of(2));
+    let mut one = Group::of(1);
+    let mut two = Group::of(2);
     for group in [&mut one, &mut two] {
         assert!(group.adopt(1, [1; 4]));
     }
@@ -258,7 +259,8 @@ fn configurations_are_adopted_in_order_and_only_without_incoming_shards() {
 fn pieces_are_installed_once_and_in_order_across_restarts() {
     let (mut one, mut two) = two_groups();
     assert!(one.adopt(2, [2, 2, 1, 1]) && two.adopt(2, [2, 2, 1, 1]));
-    let (mut pieces, mut first) = (0, None);
+    let mut pieces = 0;
+    let mut first = None;
     while two.state.incoming().any(|(shard, ..)| shard == ShardId(0)) {
         let piece = two.next_piece(0, &one);
         assert_eq!(two.apply(&piece), GroupReply::Changed(true));
@@ -530,7 +532,8 @@ fn every_server_repeats_a_reply_without_the_log_but_only_a_leader_rejects_a_comm
 #[test]
 fn only_a_frozen_copy_is_immutable_and_only_an_unserved_read_is_a_refusal() {
     let (mut one, mut two) = two_groups();
-    let (shard, config) = (ShardId(0), ConfigNum(2));
+    let shard = ShardId(0);
+    let config = ConfigNum(2);
     let pull = GroupQuery::Pull { shard, config, offset: 0, max_bytes: 7 };
     assert!(!one.state.is_immutable(&pull));
     assert!(one.adopt(2, [2, 1, 1, 1]) && two.adopt(2, [2, 1, 1, 1]));
@@ -542,16 +545,20 @@ fn only_a_frozen_copy_is_immutable_and_only_an_unserved_read_is_a_refusal() {
 #[test]
 fn the_digest_depends_on_the_content_of_served_frozen_incoming_and_unassigned_shards() {
     let digests = |text: &str, last_owner: u64| {
-        let ((mut one, mut two), mut three) = (two_groups(), Group::of(3));
+        let (mut one, mut two) = two_groups();
+        let mut three = Group::of(3);
         one.apply_once(6, 1, &append(0, text));
         let served = one.state.digest();
         assert!(one.adopt(2, [2, 1, 1, 1]) && two.adopt(2, [2, 1, 1, 1]));
-        let (shard, config, piece) = (ShardId(0), ConfigNum(2), bytes(text));
+        let shard = ShardId(0);
+        let config = ConfigNum(2);
+        let piece = bytes(text);
         two.apply(&GroupCommand::InstallPiece { shard, config, offset: 0, total: 9, piece });
         assert!(three.adopt(1, [last_owner; 4]) && three.adopt(2, [0; 4]));
         [served, one.state.digest(), two.state.digest(), three.state.digest()]
     };
-    let (first, second) = (digests("a", 1), digests("b", 2));
+    let first = digests("a", 1);
+    let second = digests("b", 2);
     assert!(first.iter().zip(&second).all(|(a, b)| a != b), "{first:?} and {second:?}");
 }
 

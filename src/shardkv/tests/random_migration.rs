@@ -278,8 +278,8 @@ impl SmallWorld {
         for (number, client) in self.clients.iter().enumerate() {
             for seq in 1..=client.seq {
                 let token = format!("<{number}.{seq}>");
-                let (count, acknowledged) =
-                    (all.matches(&token).count(), client.acknowledged.contains(&token));
+                let count = all.matches(&token).count();
+                let acknowledged = client.acknowledged.contains(&token);
                 if count > 1 || (acknowledged && count == 0) {
                     return Err(format!(
                         "{token} is present {count} times, acknowledged: {acknowledged}"

@@ -184,7 +184,8 @@ fn random(rng: &mut Rng, shards: u32) -> MasterCommand {
 
 /// The minimum number of moves from `old` to a balanced assignment over the groups of `new`.
 fn fewest_moves(old: &ShardConfig, new: &ShardConfig) -> usize {
-    let (shards, groups) = (new.shards.len(), new.groups.len());
+    let shards = new.shards.len();
+    let groups = new.groups.len();
     let owned = |group: &GroupId| old.shards.iter().filter(|owner| **owner == Some(*group)).count();
     let owned: Vec<usize> = new.groups.keys().map(owned).collect();
     match (shards.checked_div(groups), shards.checked_rem(groups)) {

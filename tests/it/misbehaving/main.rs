@@ -182,7 +182,8 @@ fn found(bug: &str, check: bool) -> Vec<Finding> {
         results.failures.is_sorted_by_key(|(job, _)| job.seed),
         "{bug}: the findings are in the order of the jobs"
     );
-    let (failed, decided) = (results.has_failed(), results.is_conclusive());
+    let failed = results.has_failed();
+    let decided = results.is_conclusive();
     assert_eq!(
         (failed, decided),
         if matches!(bug, "dies" | "never-waits") { (false, false) } else { (true, true) }

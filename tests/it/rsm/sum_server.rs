@@ -90,7 +90,8 @@ impl SumServer {
         lab: &SimHandle,
         config: ServiceConfig,
     ) -> SumServer {
-        let (env, peer) = (idle_node(lab, SERVER).await, idle_node(lab, PEER).await);
+        let env = idle_node(lab, SERVER).await;
+        let peer = idle_node(lab, PEER).await;
         let probe = Arc::new(Mutex::new(ServerProbe::default()));
         let into = probe.clone();
         let observer = Box::new(move |what: Observation<'_>| match what {
@@ -125,9 +126,11 @@ impl SumServer {
 
     pub async fn request(&self, request: SumRequest) -> SentRequest {
         let response = Arc::new(Mutex::new(None));
-        let (env, into) = (self.peer.clone(), response.clone());
+        let env = self.peer.clone();
+        let into = response.clone();
         self.peer.spawn(async move {
-            let (kind, body) = (KINDS.for_request(&request), labgob::encode(&request).unwrap());
+            let kind = KINDS.for_request(&request);
+            let body = labgob::encode(&request).unwrap();
             if let Ok(bytes) = env.call(SERVER, kind, body, env.now() + ms(1_000)).await {
                 *into.lock().unwrap() = Some(labgob::decode(&bytes).unwrap());
             }

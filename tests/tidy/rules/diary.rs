@@ -14,7 +14,8 @@ const DIARY: &[(&str, &str)] = &[
 ];
 
 /// The ends of the paths of pages that describe formats. They may name a release by its commit.
-const FORMAT_PAGES: &[&str] = &["upgrade.md", "upgrade-early-releases.md", "-format.md", "tests/compat/README.md"];
+const FORMAT_PAGES: &[&str] =
+    &["upgrade.md", "upgrade-early-releases.md", "-format.md", "tests/compat/README.md"];
 
 /// A word in lower case and its line.
 type Word = (usize, String);
@@ -28,7 +29,8 @@ pub(super) fn check(source: &Source, report: Report<'_>) {
 
 /// Checks the text of a page, without its code blocks and the targets of its links.
 fn check_page(source: &Source, report: Report<'_>) {
-    let (mut text, mut is_code) = (Vec::new(), false);
+    let mut text = Vec::new();
+    let mut is_code = false;
     for (line, content) in (1..).zip(source.text.lines()) {
         is_code ^= content.trim_start().starts_with("```");
         let content = if is_code || content.is_empty() { "." } else { content };

@@ -109,7 +109,9 @@ fn describe_gap(Coverage { summary, missing, .. }: &Coverage) -> Option<String> 
         [first, .., last] => format!("{first}-{last}"),
         _ => run[0].to_string(),
     });
-    let (count, all, runs) = (shards.len(), summary.shards, Vec::from_iter(runs).join(", "));
+    let count = shards.len();
+    let all = summary.shards;
+    let runs = Vec::from_iter(runs).join(", ");
     (count > 0).then(|| format!("the backup is partial: it lacks {count} of {all} shards ({runs})"))
 }
 
@@ -128,7 +130,8 @@ pub async fn backup(BackupArgs { file, verify, partial, cluster }: &BackupArgs) 
         return print_gap(&coverage);
     }
     let output = BackupOutput::new(file)?;
-    let ((client, _), file) = (cluster.connect().await?, &output.path);
+    let (client, _) = cluster.connect().await?;
+    let file = &output.path;
     let saved = |summary| output.report_saved(&describe(summary));
     if *partial {
         let coverage = backup::save_available(&client, file, cluster.timeout).await?;
@@ -155,7 +158,8 @@ pub async fn restore(mut args: RestoreArgs) -> CliResult {
     args.cluster.shards = args.cluster.shards.or(Some(files.coverage.summary.shards));
     let (id, restored) =
         up::restore(&args.cluster, async |client| files.fill(client).await).await?;
-    let (restored, dir) = (describe(restored), userio::path::quoted(&args.cluster.dir));
+    let restored = describe(restored);
+    let dir = userio::path::quoted(&args.cluster.dir);
     print(format!("restored {restored} as cluster {id}; start it with `cluster up --dir {dir}`\n"))
 }
 
@@ -218,9 +222,11 @@ impl RestoreFiles {
         let coverage = backup.check(backup::examine)?;
         let rest = args.rest_from.as_deref().map(BackupInput::open).transpose()?;
         if let Some(rest) = &rest {
-            let (own, other) = (coverage.summary.cluster, rest.check(backup::verify)?.cluster);
+            let own = coverage.summary.cluster;
+            let other = rest.check(backup::verify)?.cluster;
             if own != other {
-                let (file, rest) = (backup.name(), rest.name());
+                let file = backup.name();
+                let rest = rest.name();
                 return Err(CliError::failed(format!(
                     "`{file}` is of cluster {own}, but `{rest}` is of cluster {other}: --rest-from \
                      needs a backup of the same cluster"
@@ -237,7 +243,8 @@ impl RestoreFiles {
 
     /// Returns the totals of both files.
     async fn fill(&self, client: &Client) -> Result<Summary, CliError> {
-        let (coverage, own) = (&self.coverage, self.coverage.summary);
+        let coverage = &self.coverage;
+        let own = self.coverage.summary;
         backup::restore(client, self.backup.path()).await?;
         print_gap(coverage)?;
         let Some(rest) = &self.rest else { return Ok(own) };
@@ -255,7 +262,8 @@ impl RestoreFiles {
     ) -> Result<(u64, Summary), CliError> {
         let (client, _) = target.connect().await?;
         // Counting also waits until each shard is served.
-        let (id, count) = (client.cluster_id(), client.count().await?);
+        let id = client.cluster_id();
+        let count = client.count().await?;
         if count > 0 && !force {
             return Err(CliError::failed(format!(
                 "cluster {id} already has {}: restore to an empty cluster, or overwrite keys with \

@@ -74,7 +74,8 @@ pub async fn members(args: MembersArgs) -> CliResult {
         };
         let nodes = set.iter().map(find).collect::<Result<Vec<_>, _>>()?;
         if let Some(other) = nodes.iter().find(|node| node.role != role) {
-            let (name, other) = (&other.name, other.role);
+            let name = &other.name;
+            let other = other.role;
             return Err(CliError::usage(format!("{name} has the role `{other}`, not `{role}`")));
         }
         let voters: Vec<NodeId> = nodes.iter().map(|node| node.id).collect();
@@ -217,7 +218,8 @@ fn format_members(client: &Client, role: NodeRole, members: &GroupMembers, json:
     }
     let names = |ids: &[NodeId]| ids.iter().copied().map(name).collect::<Vec<_>>();
     let GroupMembers { voters, learners, committed } = members;
-    let (voters, learners) = (names(voters), names(learners));
+    let voters = names(voters);
+    let learners = names(learners);
     let members =
         json!({ "role": role, "voters": voters, "learners": learners, "committed": committed });
     format!("{members}\n")

@@ -45,11 +45,13 @@ impl ProtocolArgs {
     /// Gives each node the ports that it lacks, and saves the configuration if it has changed.
     pub fn apply(&self, local: &mut LocalCluster, is_new: bool) -> CliResult {
         let original = local.document.clone();
-        let (before, ClusterDocument { config, grpc }) = (&original.config, &mut local.document);
+        let before = &original.config;
+        let ClusterDocument { config, grpc } = &mut local.document;
         // These ports are open to all users of the machine, in contrast to such a cluster.
         let is_protected = before.secret_file.is_some() || before.tls.is_some();
         let default = (is_new && !is_protected).then_some(None);
-        let (redis, memcached) = (self.redis.or(default), self.memcached.or(default));
+        let redis = self.redis.or(default);
+        let memcached = self.memcached.or(default);
         let mut ports = LocalPorts::of(before, grpc);
         let mut choose = |given: Option<u16>, usual: u16, offset: u32| {
             let port = u16::try_from(u32::from(given.unwrap_or(usual)) + offset).map_err(|_| {
@@ -65,7 +67,8 @@ impl ProtocolArgs {
             if let (Some(given), None) = (self.grpc, grpc.listen_of(node)) {
                 grpc.nodes.insert(node.name.clone(), choose(given, GRPC_PORT, nth)?);
             }
-            let (listen, own) = (before.protocols_listen(node), &mut node.protocols);
+            let listen = before.protocols_listen(node);
+            let own = &mut node.protocols;
             if let (Some(given), None) = (redis, listen.redis) {
                 own.redis = Some(choose(given, REDIS_PORT, nth)?);
             }

@@ -72,7 +72,9 @@ pub struct MoveArgs {
 }
 
 pub async fn join(args: &JoinArgs) -> CliResult {
-    let (group, change, goal) = (args.group, &args.change, HandoverGoal::Joined(args.group));
+    let group = args.group;
+    let change = &args.change;
+    let goal = HandoverGoal::Joined(args.group);
     let (client, local) = change.cluster.connect().await?;
     match local {
         Some(local) => start_group(&client, local, args).await?,
@@ -87,8 +89,8 @@ pub async fn join(args: &JoinArgs) -> CliResult {
 
 /// Starts the servers of the group that belong to this machine. Creates an unknown group.
 async fn start_group(client: &Client, mut local: LocalCluster, args: &JoinArgs) -> CliResult {
-    let (role, deadline) =
-        (NodeRole::Group(args.group), Instant::now() + args.change.cluster.timeout);
+    let role = NodeRole::Group(args.group);
+    let deadline = Instant::now() + args.change.cluster.timeout;
     let _lock = local.lock()?;
     client.add_to_registry(&local.document.config);
     if !is_known(client, args.group) {
@@ -146,7 +148,8 @@ pub async fn leave(LeaveArgs { group, force, change }: &LeaveArgs) -> CliResult 
 }
 
 pub async fn move_shard(MoveArgs { shard, group, force, change }: &MoveArgs) -> CliResult {
-    let ((client, _), shard) = (change.cluster.connect().await?, ShardId(*shard));
+    let (client, _) = change.cluster.connect().await?;
+    let shard = ShardId(*shard);
     let config = ClusterProcedures(&client).begin_move(shard, *group, *force).await?;
     change.wait(&client, (HandoverGoal::Moved(shard), *group), config).await?;
     change.report(&format!("{shard} is assigned to {group}"), config)

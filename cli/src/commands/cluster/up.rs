@@ -96,7 +96,8 @@ pub async fn up(args: UpArgs) -> CliResult {
             args.dir.display()
         )));
     }
-    let (local, mut supervisor) = (prepare(&args)?, LocalCluster::supervisor());
+    let local = prepare(&args)?;
+    let mut supervisor = LocalCluster::supervisor();
     let run = async {
         let (client, failures) = start(&local, &mut supervisor).await?;
         show_status(&client, &local, &failures, &mut supervisor).await
@@ -116,7 +117,8 @@ pub async fn restore<T>(
     fill: impl AsyncFnOnce(&Client) -> Result<T, CliError>,
 ) -> Result<(u64, T), CliError> {
     let shutdown = shutdown_signal()?;
-    let (_lock, dir) = (lock_for_up(&args.dir, "cluster up")?, args.dir.display());
+    let _lock = lock_for_up(&args.dir, "cluster up")?;
+    let dir = args.dir.display();
     if args.dir.join(CONFIG_FILE).exists() {
         return Err(CliError::usage(format!(
             "`{dir}` already contains a cluster: use a new --dir"
@@ -124,7 +126,8 @@ pub async fn restore<T>(
     }
     let marker = args.dir.join(RESTORING);
     File::create(&marker).map_err(CliError::failed)?;
-    let (local, mut supervisor) = (prepare(args)?, LocalCluster::supervisor());
+    let local = prepare(args)?;
+    let mut supervisor = LocalCluster::supervisor();
     let run = async {
         let (client, _) = start(&local, &mut supervisor).await?;
         Ok((client.cluster_id(), fill(&client).await?))
@@ -184,7 +187,8 @@ async fn stop(local: LocalCluster, supervisor: &mut LocalNodes) -> Result<usize,
 }
 
 fn create_cluster(args: &UpArgs, file: &Path) -> Result<ClusterDocument, CliError> {
-    let (groups, replicas) = (args.groups.unwrap_or(2), args.replicas.unwrap_or(3));
+    let groups = args.groups.unwrap_or(2);
+    let replicas = args.replicas.unwrap_or(3);
     let mut id = [0; 4];
     getrandom::fill(&mut id).map_err(CliError::failed)?;
     let mut config = ClusterConfig::new(u64::from(u32::from_le_bytes(id)).max(1));
@@ -322,7 +326,8 @@ async fn start(
     // Let the groups join only in a new cluster. In an older one, an operator may have removed some
     // groups. All groups join in one change: if this command is interrupted, the next one finds
     // either a new cluster or a complete one.
-    let (config, groups) = (client.configuration().await?, local.document.config.groups());
+    let config = client.configuration().await?;
+    let groups = local.document.config.groups();
     if config.num == ConfigNum(0) && !groups.is_empty() {
         client.join_all(&groups).await?;
     }

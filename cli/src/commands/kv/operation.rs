@@ -155,7 +155,8 @@ pub async fn execute(
     InputValues { value, expected }: InputValues,
     format: KeyFormat,
 ) -> Result<Vec<Bytes>, CliError> {
-    let (key, json) = (format.parse(operation.key().unwrap_or_default())?, format.json);
+    let key = format.parse(operation.key().unwrap_or_default())?;
+    let json = format.json;
     let written = |version: u64| {
         print(match json {
             true => json_line(&json!({ "key": json_text(&key), "version": version })),
@@ -170,7 +171,8 @@ pub async fn execute(
             let (found, version) = get(client, key.clone(), stale).await?;
             let found = found.ok_or_else(|| absent(&key))?;
             if json {
-                let (key, value) = (json_text(&key), json_text(&found));
+                let key = json_text(&key);
+                let value = json_text(&found);
                 print(json_line(&json!({ "key": key, "value": value, "version": version })))?;
             } else {
                 print(if raw { found.into() } else { format.value_line(&found, &['\n', '\t']) })?;
@@ -201,7 +203,8 @@ pub async fn execute(
                 CasResult::Written { version } => written(version)?,
                 CasResult::Mismatch { value: None, .. } => return Err(absent(&key)),
                 CasResult::Mismatch { value: Some(value), version } => {
-                    let (key, value) = (show(&key), escape(&value, &[]));
+                    let key = show(&key);
+                    let value = escape(&value, &[]);
                     return Err(CliError::failed(format!(
                         "the key `{key}` has the value `{value}` and version {version}"
                     )));
@@ -245,7 +248,8 @@ async fn scan(
         true => json_line(&json!({ "key": json_text(key), "value": json_text(value) })).into(),
         false => format.line(key, Some(value)),
     };
-    let (mut found, mut cursor) = (Vec::new(), ScanCursor::new(prefix, after));
+    let mut found = Vec::new();
+    let mut cursor = ScanCursor::new(prefix, after);
     loop {
         let missing = limit - found.len() as u64;
         let (items, more) = client.scan_next(&mut cursor, missing).await?;

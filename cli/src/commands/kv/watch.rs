@@ -58,9 +58,11 @@ pub async fn watch(client: &Client, args: WatchArgs, format: KeyFormat) -> CliRe
 }
 
 fn line(event: &WatchEvent, format: KeyFormat) -> Vec<u8> {
-    let ((kind, value), key) = (event.kind_and_value(), &event.change.key);
+    let (kind, value) = event.kind_and_value();
+    let key = &event.change.key;
     if format.json {
-        let (version, cursor) = (event.change.version, event.cursor.to_string());
+        let version = event.change.version;
+        let cursor = event.cursor.to_string();
         let mut object =
             json!({ "kind": kind, "key": json_text(key), "version": version, "cursor": cursor });
         if let Some(value) = value {

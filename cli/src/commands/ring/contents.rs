@@ -143,7 +143,8 @@ pub async fn save(ring: LocalRing, RingBackupArgs { file, r, .. }: RingBackupArg
 
 pub async fn restore(ring: LocalRing, args: RingRestoreArgs) -> CliResult {
     let input = BackupInput::open(&args.file)?;
-    let (summary, id) = (input.check(backup::verify)?, ring.document.file.ring);
+    let summary = input.check(backup::verify)?;
+    let id = ring.document.file.ring;
     if summary.lww_prefixes != ring.document.file.lww_prefixes.iter().cloned().collect() {
         return Err(CliError::failed(format!(
             "the backup needs a ring with `lww_prefixes = {}` in its `{RING_FILE}`",

@@ -80,8 +80,10 @@ impl RingKeyArgs {
 }
 
 pub async fn get(ring: &LocalRing, GetArgs { key: args, json }: GetArgs) -> CliResult {
-    let (key, connection) = (args.key()?, ring.connect(args.via)?.with_placement().await?);
-    let (mut clerk, quorums) = (connection.clerk().with_overtime(), args.quorums(ring, None));
+    let key = args.key()?;
+    let connection = ring.connect(args.via)?.with_placement().await?;
+    let mut clerk = connection.clerk().with_overtime();
+    let quorums = args.quorums(ring, None);
     let Versions { values, context } =
         clerk.get(key.clone(), quorums, connection.deadline()).await?;
     if json {
@@ -111,7 +113,8 @@ pub async fn put(
 
 /// Puts a value, or deletes.
 pub async fn write(ring: &LocalRing, args: WriteArgs, value: Option<Bytes>) -> CliResult {
-    let (key, quorums) = (args.key.key()?, args.key.quorums(ring, args.w));
+    let key = args.key.key()?;
+    let quorums = args.key.quorums(ring, args.w);
     let connection = ring.connect(args.key.via)?.with_placement().await?;
     let mut clerk = connection.clerk().with_overtime();
     let context = match &args.context {

@@ -160,10 +160,12 @@ impl LocalRing {
 
     async fn status(&self, via: Option<NodeId>, as_json: bool) -> CliResult {
         let connection = self.connect(via)?;
-        let (file, statuses) = (&self.document.file, connection.survey().await);
+        let file = &self.document.file;
+        let statuses = connection.survey().await;
         let all =
             report::RingReport::new(file, &statuses).ok_or_else(|| connection.unreachable())?;
-        let (env, running) = (connection.env(), statuses.keys().copied());
+        let env = connection.env();
+        let running = statuses.keys().copied();
         let all =
             all.with_rooms(server::internal::ask_for_rooms(&env, running, self.timeout).await);
         let one = via.and_then(|via| statuses.get(&via));

@@ -68,7 +68,8 @@ pub struct RingUpArgs {
 
 impl RingUpArgs {
     fn new_ring(&self, dir: &Path) -> Result<RingFile, CliError> {
-        let (count, mut ports) = (self.nodes.unwrap_or(5), LocalPorts::besides([]));
+        let count = self.nodes.unwrap_or(5);
+        let mut ports = LocalPorts::besides([]);
         let mut nodes = Vec::new();
         for id in 1..=count {
             let port = self.http.map(|port| u16::try_from(u32::from(port) + id)).transpose();
@@ -279,7 +280,8 @@ impl LocalRing {
     async fn wait_until_started(&self, supervisor: &mut LocalNodes, id: NodeId) -> CliResult {
         let replies = async || {
             // A request on a connection that fails is lost, and its caller waits for the timeout.
-            let (connection, pause) = (self.connect(Some(id))?, 10 * POLL_INTERVAL);
+            let connection = self.connect(Some(id))?;
+            let pause = 10 * POLL_INTERVAL;
             tokio::time::sleep(POLL_INTERVAL).await;
             let status = tokio::time::timeout(pause, connection.status()).await;
             Ok(matches!(status, Ok(Ok(_))).then_some(()))

@@ -153,7 +153,9 @@ impl CounterRun {
         mut link: RaftLink,
     ) {
         link.applies = self.clone().watch_applies(env, link.applies);
-        let (run, raft, early) = (self.clone(), link.raft.clone(), Mutex::default());
+        let run = self.clone();
+        let raft = link.raft.clone();
+        let early = Mutex::default();
         let audit = SnapshotAudit { run, node: node.clone(), raft: raft.clone(), early };
         let machine = self.clone().audited_machine(env.me(), Some(audit.into()));
         let rsm = (submission.new_rsm)(env.clone(), link, machine);
@@ -191,7 +193,8 @@ impl CounterRun {
 
     /// Passes on what Raft delivers, and records its index.
     fn watch_applies(self: Arc<Self>, env: &Env, mut applies: Applies) -> Applies {
-        let (server, (service, watched)) = (env.me(), mpsc::unbounded());
+        let server = env.me();
+        let (service, watched) = mpsc::unbounded();
         env.spawn(async move {
             while let Some(message) = applies.next().await {
                 let index = match &message {
@@ -232,7 +235,8 @@ impl BlackBoxRun for CounterRun {
 
     fn verify(self: Arc<Self>, node: labrpc::Env, number: u32) -> BoxFuture<'static, ()> {
         self.is_verifying.store(true, Ordering::Relaxed);
-        let (servers, all) = (self.common.plan.all_servers(), self.common.plan.servers);
+        let servers = self.common.plan.all_servers();
+        let all = self.common.plan.servers;
         let client = self.new_client(node, number, servers);
         Box::pin(async move {
             // A returning server can depose the leader before the followers learn of a commit. The
@@ -274,7 +278,8 @@ impl StateMachine for CounterMachine {
     }
 
     fn restore(&mut self, snapshot: &[u8]) {
-        let (server, known) = (self.server, lock(&self.run.ledger).executed());
+        let server = self.server;
+        let known = lock(&self.run.ledger).executed();
         let Some(count) = labgob::decode(snapshot).ok().filter(|count| *count <= known) else {
             let detail = format!("{server} restores bytes that are no snapshot of a replica");
             return self.run.common.referee.violate(&SAME_ORDER, detail);
@@ -300,14 +305,16 @@ struct SnapshotAudit {
 impl SnapshotAudit {
     /// The check runs when the task that takes the snapshot has handed it to Raft, and waits.
     fn begin(self: Arc<Self>, count: usize) {
-        let (node, log_bytes) = (self.node.clone(), self.raft.log_bytes());
+        let node = self.node.clone();
+        let log_bytes = self.raft.log_bytes();
         node.spawn(async move { self.check(count, log_bytes) });
     }
 
     fn check(&self, count: usize, log_bytes: u64) {
         let Some(log) = sizes::stored_log(&self.node) else { return };
-        let (index, server, referee) =
-            (log.snapshot().index, self.node.id(), &self.run.common.referee);
+        let index = log.snapshot().index;
+        let server = self.node.id();
+        let referee = &self.run.common.referee;
         let (latest, in_a_row) = &mut *lock(&self.early);
         // A submission may wrap the state. Then only a restore shows a mistake, as `same-order`.
         if log.snapshot().data != encode(&count) || index <= *latest {
@@ -346,7 +353,9 @@ impl CounterServer {
     }
 
     async fn submit(self: Arc<Self>, args: SubmitIncrement) -> bool {
-        let (server, referee, before) = (self.env.me(), &self.run.common.referee, (self.state)());
+        let server = self.env.me();
+        let referee = &self.run.common.referee;
+        let before = (self.state)();
         let (_, was_leader) = before;
         if args.is_for_leaders && !was_leader {
             return false;

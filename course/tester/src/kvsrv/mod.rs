@@ -95,7 +95,8 @@ fn check_plan(_: &str, plan: &Plan) -> Result<(), String> {
 
 fn begin(run: ServiceRun) -> Arc<dyn BlackBoxRun> {
     let policy = if run.is_fault_free() { MaybePolicy::Never } else { MaybePolicy::AfterRetry };
-    let (judge, ServiceRun { referee, services, .. }) = (run.judge(policy), run);
+    let judge = run.judge(policy);
+    let ServiceRun { referee, services, .. } = run;
     Arc::new(SingleKvRun { services, referee, judge, holders: Mutex::default() })
 }
 
@@ -180,7 +181,8 @@ impl SingleKvClient {
     }
 
     async fn take_step(&mut self, step: &LockStep) {
-        let (run, client) = (self.run.clone(), self.number);
+        let run = self.run.clone();
+        let client = self.number;
         match step {
             LockStep::Work(span) => self.env.sleep(span.0).await,
             LockStep::Acquire(name) => {

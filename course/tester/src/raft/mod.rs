@@ -116,7 +116,8 @@ impl RaftPeer for SubmittedPeer {
     fn start(&self, command: Bytes) -> BoxFuture<'_, Option<(Index, Term)>> {
         // The caller is a task of the runner, where a panic of the submission would end the
         // process.
-        let (raft, (result, started)) = (self.raft.clone(), oneshot::channel());
+        let raft = self.raft.clone();
+        let (result, started) = oneshot::channel();
         self.node.spawn(async move { _ = result.send(raft.start(command)) });
         Box::pin(async move { started.await.ok().flatten() })
     }

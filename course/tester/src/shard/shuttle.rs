@@ -53,7 +53,8 @@ impl Shuttle {
     pub fn new(run: Arc<ShardRun>, env: Env) -> Shuttle {
         let connect = run.connect(&env).expect("only code with layers has plans with steps");
         let connect = |gid| connect(run.plan.group_servers(gid));
-        let (clerks, key) = ([FIRST_GROUP, FIRST_GROUP + 1].map(connect), key_in(SHARD, 's'));
+        let clerks = [FIRST_GROUP, FIRST_GROUP + 1].map(connect);
+        let key = key_in(SHARD, 's');
         Shuttle { run, env, key, clerks, taken: 0, contents: Vec::new(), entry: None }
     }
 
@@ -87,7 +88,8 @@ impl Shuttle {
     }
 
     async fn check_step(&mut self, nth: usize) -> Result<(), String> {
-        let (step, is_latest) = (nth_step(nth), nth + 1 == self.taken);
+        let step = nth_step(nth);
+        let is_latest = nth + 1 == self.taken;
         let mut reply = self.send(nth).await;
         // A group need not answer an outdated step.
         while is_latest && reply == Err(GroupError::Unknown) {
@@ -148,7 +150,8 @@ impl Shuttle {
     /// The next get shows whether the put has taken effect.
     async fn write(&mut self, gid: Gid) {
         let version = self.entry.as_ref().map_or(0, |(_, version)| *version);
-        let (key, value) = (self.key.clone(), format!("v{}", version + 1));
+        let key = self.key.clone();
+        let value = format!("v{}", version + 1);
         while self.clerk(gid).put(&key, &value, version).await == Err(GroupError::Unknown) {
             self.env.sleep(RETRY_PAUSE).await;
         }

@@ -162,9 +162,11 @@ struct LeaseClient {
 
 impl LeaseClient {
     async fn range(&mut self, query: &RangeQuery) {
-        let (referee, client) = (&self.run.referee, self.number);
+        let referee = &self.run.referee;
+        let client = self.number;
         let bytes = |text: &String| Bytes::from(text.clone());
-        let (prefix, after) = (bytes(&query.prefix), query.after.as_ref().map(bytes));
+        let prefix = bytes(&query.prefix);
+        let after = query.after.as_ref().map(bytes);
         referee.invoked(client, Call::Scan { prefix, limit: query.limit, after });
         let before = lock(&self.run.versions).known.clone();
         let entries = self.ranges.range(query).await;

@@ -127,7 +127,8 @@ impl RulesArgs {
 impl GradeArgs {
     /// The exit code is 0 for any score.
     pub fn run(&self) -> Result<u8, String> {
-        let (rules, format) = (self.rules.rules()?, self.format()?);
+        let rules = self.rules.rules()?;
+        let format = self.format()?;
         let dir = self.class.as_ref().or(self.submission.as_ref()).expect("clap requires one");
         if !dir.is_dir() {
             return Err(format!("cannot grade `{}`: it is not a directory", dir.display()));
@@ -155,7 +156,8 @@ impl GradeArgs {
                  a service\" in the documentation)",
             );
         }
-        let (out, pages) = (self.out.as_deref(), self.pages.as_deref());
+        let out = self.out.as_deref();
+        let pages = self.pages.as_deref();
         let writer =
             ResultWriter { format, out, pages, progress, student: None, counted: 0.into() };
         let sheet = GradeSheet::new(&rules.suites(), &writer)?;

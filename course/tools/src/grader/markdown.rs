@@ -45,7 +45,8 @@ fn code_block(text: &str, max_bytes: usize) -> String {
     let row = "`".repeat(MAX_BACKTICKS);
     let text = text.replace(&row, &format!("{row} "));
     let longest = text.split(|it| it != '`').map(str::len).max().unwrap_or(0);
-    let (fence, cut) = ("`".repeat(longest.max(2) + 1), if rest.is_empty() { "" } else { "…" });
+    let fence = "`".repeat(longest.max(2) + 1);
+    let cut = if rest.is_empty() { "" } else { "…" };
     format!("{fence}text\n{text}{cut}\n{fence}\n\n")
 }
 

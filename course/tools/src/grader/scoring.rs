@@ -117,13 +117,15 @@ impl TestUnderGrading<'_> {
 
     /// A worker also inherits the limits of the grader.
     fn memory_of_worker(&self) -> u64 {
-        let (space, data) = (getrlimit(Resource::As), getrlimit(Resource::Data));
+        let space = getrlimit(Resource::As);
+        let data = getrlimit(Resource::Data);
         let limits = [space.maximum, data.maximum, self.limits.memory.or(data.current)];
         limits.into_iter().flatten().fold(MEMORY_LIMIT, u64::min)
     }
 
     pub fn credit(&self, series: &RunSeries) -> TestGrade {
-        let (seeds, failed) = (self.rules.seeds, series.failures.len());
+        let seeds = self.rules.seeds;
+        let failed = series.failures.len();
         let check = series.failures.first().map(|failure| failure.check.id);
         let (score, summary) = match (series.loss, check) {
             (Some(loss), _) => (0, self.describe(loss, series.runs)),

@@ -227,7 +227,8 @@ fn compare_scripts(
 ) {
     let list = for_each_key(&[b"*"], &["KEYS"]);
     ours(&for_each_key(&listed_keys(&WireReply::parse_all(&ours(&list))), &["DEL"]));
-    let (mut scripts, mut replies) = (0, 0);
+    let mut scripts = 0;
+    let mut replies = 0;
     for seed in seeds {
         let started = Instant::now();
         let check = |script: &RedisScript| {
@@ -251,7 +252,8 @@ fn random_scripts_get_the_same_replies_as_from_redis() {
     if !has_tool("redis-server", "redis-server") {
         return;
     }
-    let (seeds, real) = (0..script_count(), RealRedis::start(""));
+    let seeds = 0..script_count();
+    let real = RealRedis::start("");
     if let Ok(address) = std::env::var("SHARDLAB_REDIS_ADDRESS") {
         return compare_scripts(seeds, RedisScript::random, &real, &|script| {
             run_at(&address, script)
@@ -266,7 +268,8 @@ fn comparisons_of_values_get_the_same_replies_as_from_redis_8() {
     let Ok(program) = std::env::var("SHARDLAB_REDIS_8") else {
         return testkit::tool::skip("set SHARDLAB_REDIS_8 to a redis-server of version 8.8");
     };
-    let (backend, real) = (MemoryBackend::new(1), RealRedis::of_version(&program, "8", ""));
+    let backend = MemoryBackend::new(1);
+    let real = RealRedis::of_version(&program, "8", "");
     let ours = |script: &RedisScript| run_in_process(&backend, script);
     compare_scripts(0..script_count() / 2, RedisScript::with_comparisons, &real, &ours);
 }
@@ -288,7 +291,8 @@ fn several_shards_give_the_same_replies_as_one_redis() {
     if !has_tool("redis-server", "redis-server") {
         return;
     }
-    let (backend, real) = (MemoryBackend::new(5), RealRedis::start(""));
+    let backend = MemoryBackend::new(5);
+    let real = RealRedis::start("");
     let seeds = (2 << 32..).take(script_count() as usize / 2);
     let ours = |script: &RedisScript| run_in_process(&backend, script);
     compare_scripts(seeds, RedisScript::for_several_shards, &real, &ours);
@@ -299,7 +303,8 @@ fn every_command_of_a_missing_feature_of_redis_says_that_it_is_not_supported() {
     if !has_tool("redis-server", "redis-server") {
         return;
     }
-    let (backend, real) = (MemoryBackend::new(1), RealRedis::start(""));
+    let backend = MemoryBackend::new(1);
+    let real = RealRedis::start("");
     let features =
         "scripting pubsub blocking hash list set sortedset stream geo bitmap hyperloglog";
     for feature in features.split(' ') {

@@ -64,7 +64,8 @@ pub fn page(build: &Build, results: &BTreeMap<u32, Tested>, proofs: &Proofs) -> 
         };
         let by_laboratory = killed(Tested::is_killed_by_laboratory);
         let by_all = killed(|tested| tested.kill.is_some());
-        let (tested, equivalent) = (equivalent.len() + others.len(), equivalent.len());
+        let tested = equivalent.len() + others.len();
+        let equivalent = equivalent.len();
         page += &format!("| {name} | {tested} | {equivalent} | {by_laboratory} | {by_all} |\n");
     }
     page += "\n## Survivors\n\n";
@@ -74,8 +75,10 @@ pub fn page(build: &Build, results: &BTreeMap<u32, Tested>, proofs: &Proofs) -> 
             continue;
         }
         let Mutant { file, change, .. } = mutant;
-        let note = if build.reaches(mutant.number) { "(not examined)" } else { "(no test reaches it)" };
-        let (change, proof) = (change.replace('|', "\\|"), proof(proofs, mutant).unwrap_or(note));
+        let note =
+            if build.reaches(mutant.number) { "(not examined)" } else { "(no test reaches it)" };
+        let change = change.replace('|', "\\|");
+        let proof = proof(proofs, mutant).unwrap_or(note);
         page += &format!("| [{file}](../../{file}) | {change} | {proof} |\n");
     }
     Ok(page)

@@ -79,7 +79,8 @@ impl NodeScenario {
     }
 
     pub fn plan(self, workload: Workload, shape: &RunShape, seed: u64) -> Plan {
-        let (mut rng, mut rules) = (Plan::rng(self.name(), seed), shape.rules());
+        let mut rng = Plan::rng(self.name(), seed);
+        let mut rules = shape.rules();
         let mut plan = Plan::new(self.name(), seed, shape.servers());
         plan.suite = workload.name().into();
         (plan.knobs.noop, plan.final_phase.converge) = (false, false);
@@ -167,9 +168,11 @@ impl FaultScript<'_> {
 
     fn add_fault(&mut self, kind: NodeScenario, speed: u64) {
         let minority = self.rng.in_range(1..=((self.plan.servers - 1) / 2).max(1).into());
-        let (who, restart) = (Selector::All.any(minority as u32), Action::Restart(Selector::All));
+        let who = Selector::All.any(minority as u32);
+        let restart = Action::Restart(Selector::All);
         // A fault outlasts the usual election timeouts.
-        let (mut calm, mut length) = (300..=800, 1_000..=3_000);
+        let mut calm = 300..=800;
+        let mut length = 1_000..=3_000;
         let (begin, end) = match kind {
             NodeScenario::Pauses => (vec![Action::Pause(who)], Action::Resume(Selector::All)),
             NodeScenario::Kills => (vec![Action::Crash { who, power: false }], restart),
@@ -201,7 +204,8 @@ impl FaultScript<'_> {
             let size = *self.rng.pick(&[1, count / 3, count / 2]);
             return vec![Action::Partition(vec![Selector::All.any(size.max(1))])];
         }
-        let (mut ring, reach) = (Vec::from_iter(1..=count), (count / 2).div_ceil(2));
+        let mut ring = Vec::from_iter(1..=count);
+        let reach = (count / 2).div_ceil(2);
         self.rng.shuffle(&mut ring);
         let at = |place: u32| Selector::s(ring[(place % count) as usize]);
         let cut = |place| {

@@ -68,7 +68,8 @@ impl Signature {
         let condition = given.trim_end().strip_suffix(')').and_then(|it| it.rsplit_once(WITH));
         let (given, setting) = condition.map_or((given, None), |it| (it.0, Some(it.1.into())));
         let (check, text) = given.split_once(':').unwrap_or((given, ""));
-        let (check, text) = (check.trim(), text.trim());
+        let check = check.trim();
+        let text = text.trim();
         let pattern = pattern(text);
         if pattern.is_empty() && !text.is_empty() {
             return Err(format!(
@@ -87,7 +88,9 @@ impl Signature {
         let has_moved =
             || with_earlier_paths(&failure.pattern).any(|it| it.contains(&self.pattern));
         (self.check == ANY_CHECK || self.check == failure.check)
-            && (failure.pattern.contains(&self.pattern) || failure.pattern.contains(&reworded()) || has_moved())
+            && (failure.pattern.contains(&self.pattern)
+                || failure.pattern.contains(&reworded())
+                || has_moved())
             && (self.line.is_none() || self.line == failure.line)
     }
 
@@ -115,7 +118,9 @@ impl fmt::Display for Signature {
 /// What a check found, without numbers, keys, values and sets. A pattern is its own pattern.
 fn pattern(detail: &str) -> String {
     let (message, place) = split_place(detail);
-    let (mut plain, mut depth, mut quote) = (String::new(), 0usize, None);
+    let mut plain = String::new();
+    let mut depth = 0usize;
+    let mut quote = None;
     for letter in message.lines().next().unwrap_or_default().chars() {
         match letter {
             _ if quote.is_some() => quote = quote.filter(|quote| *quote != letter),

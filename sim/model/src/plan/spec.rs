@@ -112,7 +112,8 @@ impl RunSpec {
                 return Err(format!("unknown setting `{name}`; known settings: {known}"));
             };
             if !range.contains(value) {
-                let (least, most) = (range.start(), range.end());
+                let least = range.start();
+                let most = range.end();
                 return Err(format!("`{name}` is {value}; must be {least} to {most}"));
             }
         }

@@ -206,7 +206,8 @@ impl ServiceObserver {
     /// The observer of the instrumented code that runs on `env`, in a black box.
     #[doc(hidden)]
     pub fn of_code(referee: &Arc<dyn Referee>, env: &Env) -> ServiceObserver {
-        let (code, referee) = (referee.observer_of_code(env), referee.clone());
+        let code = referee.observer_of_code(env);
+        let referee = referee.clone();
         let observer = ServiceObserver::new(|_| {})
             .on_violation(move |check, detail| referee.violate(check, detail));
         code.into_iter().fold(observer, ServiceObserver::with_code)

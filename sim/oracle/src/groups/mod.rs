@@ -257,7 +257,8 @@ impl Oracles {
         entry: &LoggedCall,
     ) -> Option<Violation> {
         self.stamp = stamp;
-        let (replies, place) = (self.replies.as_mut()?, group.log_position(index));
+        let replies = self.replies.as_mut()?;
+        let place = group.log_position(index);
         let result = replies.operation_executed(event_at(stamp), place, entry);
         if let Some(point) = replies.point_of_write(place) {
             self.expiry.executed(point, &entry.call);
@@ -373,7 +374,8 @@ impl Oracles {
 
     /// Checks the whole run at its end. `messages`: the number of all messages sent.
     pub fn at_end(&mut self, stamp: EventTime, messages: u64) -> Option<Violation> {
-        let (work, alone) = (self.commits(), self.groups.len() == 1);
+        let work = self.commits();
+        let alone = self.groups.len() == 1;
         (0..self.groups.len()).find_map(|at| {
             let load = if alone {
                 GroupLoad { own: messages, across: 0, others: 0, clients: self.clients, work }

@@ -60,7 +60,8 @@ fn commits(known: &GhostState, node: NodeId, index: Index) -> CheckResult {
     match (memory.log.chain_at(shared), known.committed_chain(shared)) {
         (Some(mine), Some(first)) if mine != first => {
             let differs = |index: &Index| {
-                let (mine, first) = (memory.log.get(*index), known.committed(*index));
+                let mine = memory.log.get(*index);
+                let first = known.committed(*index);
                 mine.zip(first).is_some_and(|(mine, first)| {
                     mine.hash != first.hash || Some(mine.term) != first.term
                 })

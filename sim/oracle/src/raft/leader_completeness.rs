@@ -35,7 +35,8 @@ impl Invariant for LeaderCompleteness {
             return Ok(());
         };
         let Some(memory) = known.memory(*node) else { return Ok(()) };
-        let (commit, last) = (known.commit_before_term(*term), memory.log.last());
+        let commit = known.commit_before_term(*term);
+        let last = memory.log.last();
         if last < commit {
             return Err(format!(
                 "{node} becomes leader of {term} with a log up to {last}; {commit} was committed \

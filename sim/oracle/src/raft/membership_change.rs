@@ -64,7 +64,8 @@ impl Invariant for MembershipChange {
                  {how}"
             ));
         }
-        let (before, after) = (known.quorums_of(*node), Quorums::of(members));
+        let before = known.quorums_of(*node);
+        let after = Quorums::of(members);
         let sets = members.voter_sets().count();
         let keeps_a_set = sets <= 2 && after.sets().iter().any(|set| before.sets().contains(set));
         if keeps_a_set && known.dialect.has(Difference::JointConsensus) {
@@ -83,7 +84,8 @@ impl Invariant for MembershipChange {
                  committed yet"
             ));
         }
-        let (before, after) = (before.voters(), after.voters());
+        let before = before.voters();
+        let after = after.voters();
         let differ = before.minus(after).or(after.minus(before));
         let overlap = known.dialect.quorum().is_none()
             && (before.len() / 2 + 1) + (after.len() / 2 + 1) > before.or(after).len();
@@ -99,8 +101,10 @@ impl Invariant for MembershipChange {
 /// Compares the configuration that a server says it uses with the one that its log demands.
 #[doc(hidden)]
 pub fn check_members_in_use(known: &GhostState, node: NodeId, members: &Members) -> CheckResult {
-    let (used, due) = (Configuration::of(members), known.configuration_of(node));
-    let (used_sets, due_sets) = (Quorums::of(members), known.quorums_of(node));
+    let used = Configuration::of(members);
+    let due = known.configuration_of(node);
+    let used_sets = Quorums::of(members);
+    let due_sets = known.quorums_of(node);
     // A spare may know the initial voters.
     let is_spare = due.members.is_empty() && used == *known.initial_configuration();
     if is_spare || (used == due && used_sets.sets == due_sets.sets) {

@@ -107,7 +107,8 @@ fn on_disk(known: &GhostState, node: NodeId, change: &DurableChange) -> CheckRes
             if *term == durable.term && durable.vote.is_some() && *vote != durable.vote =>
         {
             let name = |vote: Option<NodeId>| vote.map_or("nobody".into(), |node| node.to_string());
-            let (before, now) = (name(durable.vote), name(*vote));
+            let before = name(durable.vote);
+            let now = name(*vote);
             Err(format!("{node}: the vote on disk for {term} changes from {before} to {now}"))
         }
         DurableChange::Snapshot { index, .. } if *index < durable.log.base => Err(format!(

@@ -164,7 +164,8 @@ impl ExpiryBounds {
             };
             let jumps = self.jumps.iter().filter(|(of, at, _)| *of == store && *at >= began);
             let skipped: Duration = jumps.map(|(.., by)| *by).sum();
-            let (ttl, lived) = (Duration::from_millis(*millis), now.since(began));
+            let ttl = Duration::from_millis(*millis);
+            let lived = now.since(began);
             let least = ttl.saturating_sub(skipped) * TRUE_RATE / self.fastest;
             if lived + ROUNDING < least {
                 return Err(format!(
@@ -183,7 +184,8 @@ impl ExpiryBounds {
         let describe = |(key, ttl): (&Key, &TimeToLive)| {
             let remaining = Duration::from_millis(ttl.remaining(store.reference.clock()));
             let within = (remaining + GRACE) * TRUE_RATE / self.slowest;
-            let (key, life) = (key.clone(), (tenure, ttl.origin));
+            let key = key.clone();
+            let life = (tenure, ttl.origin);
             ExpiringKey { group, remaining, within, store: id, key, life }
         };
         store.reference.expiring().iter().map(describe).collect()
@@ -205,8 +207,10 @@ mod tests {
     /// At 500 ms, a client gives a key a second to live. The key expires at `millis`.
     fn expire_at(millis: u64, faults: impl Fn(&mut ExpiryBounds)) -> CheckResult {
         let set = Action::Set { value: "v".into(), flags: 0, ttl: Ttl::Millis(1_000) };
-        let (call, at) = (KvCall::Txn(KeyOp::new("k", set).into()), StorePoint::default());
-        let (mut bounds, mut reference) = (ExpiryBounds::default(), ReferenceMap::default());
+        let call = KvCall::Txn(KeyOp::new("k", set).into());
+        let at = StorePoint::default();
+        let mut bounds = ExpiryBounds::default();
+        let mut reference = ReferenceMap::default();
         bounds.invoked(ms(500), 1, &call);
         reference.execute(at, &call);
         bounds.executed((STORE, at), &call);

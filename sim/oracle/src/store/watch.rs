@@ -43,7 +43,8 @@ pub fn check_page(
     tuning: &Tuning,
 ) -> CheckResult {
     let revision = reference.revision_at(at);
-    let (kept, after) = (reference.oldest(revision, limit), request.after.min(revision));
+    let kept = reference.oldest(revision, limit);
+    let after = request.after.min(revision);
     let (changes, until, latest) = match page {
         ChangePage::Compacted { oldest } if after < kept && *oldest == kept => return Ok(()),
         ChangePage::Changes { changes, until, latest } if after >= kept => {

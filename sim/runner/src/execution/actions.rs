@@ -64,11 +64,13 @@ impl PlanRunner {
     pub async fn execute(&mut self, action: &Action) {
         match action {
             Action::Cut { from, to } => {
-                let (from, to) = (self.resolve_and_log(from), self.resolve_and_log(to));
+                let from = self.resolve_and_log(from);
+                let to = self.resolve_and_log(to);
                 self.lab.execute(SimCommand::Cut { from, to });
             }
             Action::Restore { from, to } => {
-                let (from, to) = (self.resolve_and_log(from), self.resolve_and_log(to));
+                let from = self.resolve_and_log(from);
+                let to = self.resolve_and_log(to);
                 self.lab.execute(SimCommand::Heal { from, to });
             }
             Action::CutClient { client, from } => self.cut_client(*client, from),
@@ -144,8 +146,12 @@ impl PlanRunner {
             }
             Action::CrashAt { who, effect, on, nth, edge, power, back_after } => {
                 self.each(who, |node| {
-                    let (effect, edge, on) = (*effect, *edge, on.clone());
-                    let (nth, power, back_after) = (*nth, *power, *back_after);
+                    let effect = *effect;
+                    let edge = *edge;
+                    let on = on.clone();
+                    let nth = *nth;
+                    let power = *power;
+                    let back_after = *back_after;
                     SimCommand::CrashAt(CrashPoint {
                         node,
                         effect,
@@ -192,7 +198,8 @@ impl PlanRunner {
     }
 
     fn cut_client(&mut self, client: u32, from: &Selector) {
-        let (servers, mut node) = (self.resolve_and_log(from), NodeSet::NONE);
+        let servers = self.resolve_and_log(from);
+        let mut node = NodeSet::NONE;
         node.insert(NodeId(self.plan.server_count() + client));
         self.cut_both_ways(node, servers);
     }
@@ -268,7 +275,8 @@ impl PlanRunner {
             RuleAction::Duplicate(spread) => MessageAction::Duplicate(*spread),
             RuleAction::Hold => MessageAction::Hold,
         };
-        let (from, to) = (self.resolve_and_log(from), self.resolve_and_log(to));
+        let from = self.resolve_and_log(from);
+        let to = self.resolve_and_log(to);
         let mut rule = Rule::new(name.clone(), message_action);
         rule.chance = chance.unwrap_or(rule.chance);
         // Selectors name only servers, but clients and operators send the requests and receive the

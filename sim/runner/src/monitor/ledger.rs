@@ -303,7 +303,8 @@ impl RunLedger {
         if self.plan.disables("linearizability") {
             return None;
         }
-        let (history, limits) = (self.history.view(), lin::Limits::default());
+        let history = self.history.view();
+        let limits = lin::Limits::default();
         let verdict = self.linearizability.insert(match hints {
             Some(executions) => check_hinted(history, executions, limits),
             None => check_store(history, limits),

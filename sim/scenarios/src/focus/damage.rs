@@ -126,7 +126,8 @@ fn damage_service(builder: &mut PlanBuilder, plan: &mut Plan) {
     use Engines::{Alternating, Disk, Memory};
     let mut own_rng = builder.separate_rng("one header");
     let is_ours = builder.supports(settings::DAMAGE_IS_UNREADABLE.name);
-    let (rng, knobs) = (&mut builder.rng, &mut plan.knobs);
+    let rng = &mut builder.rng;
+    let knobs = &mut plan.knobs;
     knobs.engines = *rng.pick(&[Disk, Disk, Disk, Disk, Alternating, Memory]);
     (knobs.snapshot_bytes, knobs.buffer_bytes) = (Some(4_000), 16_000);
     // Otherwise a server that returns deposes the leader, whatever role the victim was to have.
@@ -168,7 +169,8 @@ fn damage_service(builder: &mut PlanBuilder, plan: &mut Plan) {
 }
 
 fn set_cold_key(plan: &mut Plan, nth: u64, exists: bool) {
-    let (key, value) = (format!("cold{nth:02}"), format!("{nth:COLD_VALUE$}"));
+    let key = format!("cold{nth:02}");
+    let value = format!("{nth:COLD_VALUE$}");
     let op = if exists { KvOp::Put { key, value } } else { KvOp::Delete { key } };
     plan.invoke(plan.clients.len() as u32, op);
 }
@@ -183,7 +185,9 @@ fn interrupt_transfers(rng: &mut Rng, plan: &mut Plan) {
 
 /// A download waits 15 s for a source that has failed.
 fn await_repair(plan: &mut Plan, group: &Selector) {
-    let (via, on, within) = (group.clone(), group.clone(), SimDuration::secs(30));
+    let via = group.clone();
+    let on = group.clone();
+    let within = SimDuration::secs(30);
     plan.act(Action::Heal).then(Step::Agree { count: 1, size: 16, via, on, within });
 }
 

@@ -32,10 +32,12 @@ fn install(builder: &mut PlanBuilder, plan: &mut Plan, duration: SimDuration) {
     let pause = DurationRange::millis(1, *builder.rng.pick(&[30, 300]));
     let restart = [(pause, Action::Restart(it()))];
     plan.whenever(TriggerEvent::Crashed, SimDuration::ZERO, 1_000_000, restart);
-    let (rng, failing) = (&mut builder.rng, || Selector::bound("failing"));
+    let rng = &mut builder.rng;
+    let failing = || Selector::bound("failing");
     for _ in 0..duration.0.as_secs() / 3 {
         let who = [Selector::Leader.or(Selector::All.any(1)), Selector::All.any(2), Selector::All];
-        let (sync_error, healthy) = (*rng.pick(&[50_000, 100_000, 300_000]), plan.disk.clone());
+        let sync_error = *rng.pick(&[50_000, 100_000, 300_000]);
+        let healthy = plan.disk.clone();
         let conditions = DiskConditions { sync_error, ..healthy.clone() };
         plan.sleep(SimDuration::millis(rng.below(1_000))).bind("failing", rng.pick(&who).clone());
         plan.act(Action::Disk { who: failing(), conditions });

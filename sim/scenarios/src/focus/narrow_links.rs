@@ -36,7 +36,8 @@ fn install(builder: &mut PlanBuilder, plan: &mut Plan, duration: SimDuration) {
     let queue_bytes = size_between(&mut builder.rng, 2 * size, 16 * size);
     builder.spec.set(settings::LINK_QUEUE_BYTES.name, queue_bytes);
     plan.sampled.push(format!("links of {rate} bytes/s, values of about {size} bytes"));
-    let (mut calm, mut end) = (SimDuration::secs(1), duration);
+    let mut calm = SimDuration::secs(1);
+    let mut end = duration;
     if builder.ring.is_some() {
         plan.knobs.ring.round_bytes = size_between(&mut builder.rng, 8 * size, 32 * size) as u32;
     } else {
@@ -61,7 +62,9 @@ fn choose_knobs(builder: &mut PlanBuilder, plan: &mut Plan, size: u64) {
     builder.spec.set(settings::APPEND_BYTES.name, size);
     builder.spec.set(settings::PAGE_BYTES.name, size);
     builder.spec.set(settings::SNAPSHOT_PATIENCE.name, rng.in_range(5..=7));
-    let (knobs, usual, size) = (&mut plan.knobs, Knobs::default(), size as u32);
+    let knobs = &mut plan.knobs;
+    let usual = Knobs::default();
+    let size = size as u32;
     (knobs.election, knobs.heartbeat) = (usual.election, usual.heartbeat);
     (knobs.attempt_timeout, knobs.max_sessions) = (usual.attempt_timeout, usual.max_sessions);
     (knobs.chunk, knobs.shard_chunk, knobs.transfer_rate) = (size, size, None);
@@ -81,14 +84,16 @@ fn choose_knobs(builder: &mut PlanBuilder, plan: &mut Plan, size: u64) {
 }
 
 fn catch_up(rng: &mut Rng, plan: &mut Plan) {
-    let (who, within) = (|| Selector::bound("late"), SimDuration::secs(7));
+    let who = || Selector::bound("late");
+    let within = SimDuration::secs(7);
     let group = Selector::Group(plan.groups.min(2));
     plan.sleep(SimDuration::secs(2)).wait_leader(Selector::All);
     plan.bind("late", group.and(Selector::Followers).any(1)).crash(who());
     plan.sleep(SimDuration::millis(rng.in_range(3_000..=3_700))).restart(who());
     plan.sleep(SimDuration::millis(200))
         .then(Step::ExpectStableTerm { span: SimDuration::secs(2) });
-    let (condition, on_timeout) = (Condition::CaughtUp(who()), OnTimeout::Violation);
+    let condition = Condition::CaughtUp(who());
+    let on_timeout = OnTimeout::Violation;
     plan.then(Step::Await { condition, within, on_timeout });
 }
 
@@ -100,10 +105,11 @@ fn add_writer(
     (count, after): (u64, SimDuration),
     size: u64,
 ) {
-    let (first, mut ops) = (plan.clients.len() as u64 * 1_000, Vec::new());
+    let first = plan.clients.len() as u64 * 1_000;
+    let mut ops = Vec::new();
     for nth in first..first + count {
-        let (key, size) =
-            (format!("wide{}", nth % 16), builder.rng.in_range(size / 2..=size * 3 / 2));
+        let key = format!("wide{}", nth % 16);
+        let size = builder.rng.in_range(size / 2..=size * 3 / 2);
         if builder.ring.is_some() {
             // Otherwise each write would add a sibling.
             ops.push(Op::Kv { after: SimDuration::ZERO, op: KvOp::Get { key: key.clone() } });

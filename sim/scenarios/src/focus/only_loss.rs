@@ -17,7 +17,8 @@ pub(super) fn lose_only_one(builder: &mut PlanBuilder, plan: &mut Plan) -> bool 
         1 if builder.supports(settings::RING_OLD_COPIES.name) => false,
         _ => return false,
     };
-    let (who, quorums) = (Selector::s(1), RingQuorums { r: 2, w: 2, sloppy: false });
+    let who = Selector::s(1);
+    let quorums = RingQuorums { r: 2, w: 2, sloppy: false };
     let RingKnobs { zones, rewrite_bytes, .. } = plan.knobs.ring;
     plan.knobs.ring = RingKnobs { quorums, zones, rewrite_bytes, ..RingKnobs::default() };
     plan.servers = plan.servers.clamp(4, 6);
@@ -28,7 +29,8 @@ pub(super) fn lose_only_one(builder: &mut PlanBuilder, plan: &mut Plan) -> bool 
         (0..24).for_each(|nth| _ = plan.invoke(client, op(format!("cold{nth}"))));
         plan.sleep_millis(1_500);
     };
-    let (put, get) = (|key| KvOp::Put { key, value: "v".into() }, |key| KvOp::Get { key });
+    let put = |key| KvOp::Put { key, value: "v".into() };
+    let get = |key| KvOp::Get { key };
     plan.sleep_millis(rng.in_range(1_000..=3_000));
     if is_removal {
         // Some writes remain on one home, which cannot copy them.

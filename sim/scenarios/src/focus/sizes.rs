@@ -82,7 +82,8 @@ fn choose_engines(builder: &mut PlanBuilder, plan: &mut Plan) {
 /// Writes keys and deletes them again, in turns. Half of them share a shard. In a ring, a write
 /// replaces only what its client has read, so there it `reads_first`.
 fn fill_and_empty(rng: &mut Rng, most_keys: u64, reads_first: bool) -> Vec<KvOp> {
-    let (keys, mut ops) = (rng.in_range(most_keys / 3..=most_keys), Vec::new());
+    let keys = rng.in_range(most_keys / 3..=most_keys);
+    let mut ops = Vec::new();
     for nth in 0..100 {
         let number = nth % keys;
         let key = format!("s{number}{}", if number.is_multiple_of(2) { "{s}" } else { "" });
@@ -97,7 +98,8 @@ fn fill_and_empty(rng: &mut Rng, most_keys: u64, reads_first: bool) -> Vec<KvOp>
 }
 
 fn read_page(rng: &mut Rng, can_watch: bool) -> KvOp {
-    let (prefix, limit) = ((*rng.pick(&["", "s"])).into(), *rng.pick(&[3, 100, 100]));
+    let prefix = (*rng.pick(&["", "s"])).into();
+    let limit = *rng.pick(&[3, 100, 100]);
     match rng.below(6) {
         0 => KvOp::Scan { prefix, limit },
         1..4 if can_watch => KvOp::Watch { prefix, store_of: Some("s".into()), from_now: false },
@@ -132,8 +134,8 @@ fn cross_fixed_limits(plan: &mut Plan, spec: &mut RunSpec, duration: SimDuration
     let key = "z".repeat(MAX_KEY);
     let append = |value: &str| KvOp::Append { key: key.clone(), value: value.into() };
     let read = KvOp::txn(vec![PlannedOp::get(&key); MAX_BATCH_BYTES / MAX_VALUE + 1]);
-    let (write, delete) =
-        (put(key.clone(), 0, MAX_VALUE as u64 - 2), KvOp::Delete { key: key.clone() });
+    let write = put(key.clone(), 0, MAX_VALUE as u64 - 2);
+    let delete = KvOp::Delete { key: key.clone() };
     let ops = vec![write, append("1"), append("2"), read, delete];
     add_steady_client(plan, SimDuration(duration.0 / 2), ops);
     spec.unset(settings::SCRUB_PAUSE_MILLIS.name);

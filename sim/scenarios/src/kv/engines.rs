@@ -151,7 +151,8 @@ fn power_failures(builder: &mut PlanBuilder) -> Plan {
         });
         // Enough for several checkpoints. An append that is applied twice shows in its value.
         for nth in 0..20 {
-            let (key, value) = (key(nth % 4), format!("{round}.{nth:60};"));
+            let key = key(nth % 4);
+            let value = format!("{round}.{nth:60};");
             plan.invoke(1, KvOp::Append { key, value });
         }
         plan.await_done(1).sleep_millis(400);

@@ -180,7 +180,8 @@ pub(super) fn sample_quorums(rng: &mut Rng, n: u32) -> RingQuorums {
 
 fn sample_ring(builder: &mut PlanBuilder) -> Plan {
     let rng = &mut builder.rng;
-    let (members, n) = (*rng.pick(&[3, 4, 5, 5, 5, 6]), *rng.pick(&[3, 3, 3, 2]));
+    let members = *rng.pick(&[3, 4, 5, 5, 5, 6]);
+    let n = *rng.pick(&[3, 3, 3, 2]);
     let knobs = RingKnobs {
         n,
         quorums: sample_quorums(rng, n),
@@ -199,7 +200,8 @@ fn sample_ring(builder: &mut PlanBuilder) -> Plan {
 
 pub(super) fn sample_clients(rng: &mut Rng, plan: &mut Plan, abilities: RingCapabilities) {
     let prefix = if rng.chance(150_000) && abilities.last_writer_wins { LWW_PREFIX } else { "" };
-    let (count, first) = (*rng.pick(&[1, 2, 4, 16]), rng.below(100));
+    let count = *rng.pick(&[1, 2, 4, 16]);
+    let first = rng.below(100);
     let keys: Vec<String> = (first..first + count).map(|nth| format!("{prefix}k{nth}")).collect();
     let deletes = *rng.pick(&[0, 100_000, 500_000, 800_000]);
     plan.clients = vec![idle_client(Selector::All)];
@@ -215,7 +217,8 @@ pub(super) fn sample_clients(rng: &mut Rng, plan: &mut Plan, abilities: RingCapa
         }
         plan.clients.push(client);
     }
-    let (clients, deletes) = (plan.clients.len() - 1, deletes / 10_000);
+    let clients = plan.clients.len() - 1;
+    let deletes = deletes / 10_000;
     let rule = if prefix.is_empty() { "siblings" } else { "last writer wins" };
     plan.sampled.push(format!("{clients} clients, {count} keys, {deletes} % deletes, {rule}"));
 }

@@ -26,7 +26,8 @@ pub(super) fn sample_storage(builder: &mut PlanBuilder, plan: &Plan) {
 }
 
 pub(super) fn sample_losses(builder: &mut PlanBuilder, plan: &mut Plan) {
-    let (mut rng, ring) = (builder.separate_rng("losses of the ring"), &plan.knobs.ring);
+    let mut rng = builder.separate_rng("losses of the ring");
+    let ring = &plan.knobs.ring;
     let members = plan.servers - ring.spares;
     let server = rng.in_range(1..=members.into()) as u32;
     // A member that leaves unseen by the removal could take the ring below N nodes.
@@ -50,7 +51,8 @@ pub(super) fn sample_losses(builder: &mut PlanBuilder, plan: &mut Plan) {
 
 /// The server may still run when the others remove it, and it returns in the end.
 fn lose_member(rng: &mut Rng, plan: &mut Plan, spec: &mut RunSpec, server: u32) {
-    let (who, at) = (Selector::s(server), rng.in_range(1_000_000..=7_000_000));
+    let who = Selector::s(server);
+    let at = rng.in_range(1_000_000..=7_000_000);
     plan.sampled.push(format!("faults: {who} is lost, and the others remove it"));
     let loss = match rng.chance(700_000) {
         true => Action::Crash { who, power: true },
@@ -80,7 +82,8 @@ fn damage_checkpoint(rng: &mut Rng, plan: &mut Plan, spec: &RunSpec, server: u32
 fn restore_late(rng: &mut Rng, plan: &mut Plan, server: u32) {
     let who = Selector::s(server);
     plan.sampled.push(format!("faults: {who} returns late with an old disk"));
-    let (mut then, at) = (in_sequence(&mut plan.faults), rng.in_range(1_000_000..=7_000_000));
+    let mut then = in_sequence(&mut plan.faults);
+    let at = rng.in_range(1_000_000..=7_000_000);
     then(at, Action::TakeImage { who: who.clone(), name: "early".into() });
     then(11_500_000 - at, Action::Crash { who: who.clone(), power: true });
     then(0, Action::RollBack { who: who.clone(), to: "early".into(), safely: false });

@@ -59,7 +59,8 @@ fn sample_ring(builder: &mut PlanBuilder) -> Plan {
         round_bytes: *rng.pick(&[600, 64 << 10, 64 << 10]),
         rewrite_bytes: *rng.pick(&[300, 1_000, 64 << 10]),
     };
-    let (members, RingKnobs { quorums, zones, .. }) = (n + rng.in_range(1..=3) as u32, &knobs);
+    let members = n + rng.in_range(1..=3) as u32;
+    let RingKnobs { quorums, zones, .. } = &knobs;
     let line = format!("{members} members, 1 spare, {zones} zones, N = {n}, {quorums}");
     let mut plan = ring_plan(builder, members + 1, knobs);
     plan.sampled.push(line);
@@ -134,13 +135,16 @@ impl OperatorStage<'_> {
     }
 
     pub(super) fn spread(&mut self) -> RingProcedure {
-        let (to, rng) = (self.any_server(), self.rng());
-        let (range, to) = (rng.below(RANGES.into()) as u32, rng.chance(500_000).then_some(to));
+        let to = self.any_server();
+        let rng = self.rng();
+        let range = rng.below(RANGES.into()) as u32;
+        let to = rng.chance(500_000).then_some(to);
         RingProcedure::Spread { range: Some(range), to, virtual_nodes: *rng.pick(&[1, 8]) }
     }
 
     pub(super) fn scan(&mut self) -> RingProcedure {
-        let (n, rng) = (self.plan.knobs.ring.n, self.rng());
+        let n = self.plan.knobs.ring.n;
+        let rng = self.rng();
         RingProcedure::Scan {
             prefix: rng.pick(&["", "once", "once1", "k"]).to_string(),
             after: rng.chance(400_000).then(|| format!("once{}", rng.below(30))),
@@ -150,8 +154,8 @@ impl OperatorStage<'_> {
     }
 
     pub(super) fn replace(&mut self, server: NodeId) -> RingProcedure {
-        let (accept_loss, unmovable_files) =
-            (self.rng().chance(150_000), self.rng().chance(150_000));
+        let accept_loss = self.rng().chance(150_000);
+        let unmovable_files = self.rng().chance(150_000);
         let failure = *self.rng().pick(&[MoveFailure::Foreseeable, MoveFailure::Sudden]);
         let unmovable_files = unmovable_files.then_some(failure);
         RingProcedure::Replace { server, accept_loss, unmovable_files }
@@ -160,7 +164,8 @@ impl OperatorStage<'_> {
     /// Adds each kind of fault with this probability. In the end, all servers lose their power, so
     /// that each must show what it has acknowledged.
     pub(super) fn add_faults(&mut self, ppm: u32) {
-        let (builder, plan) = (&mut *self.builder, &mut *self.plan);
+        let builder = &mut *self.builder;
+        let plan = &mut *self.plan;
         if builder.rng.chance(2 * ppm) {
             plan.net = faults::network(builder);
             plan.sampled.push("an unreliable network".into());

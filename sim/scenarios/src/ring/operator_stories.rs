@@ -54,7 +54,8 @@ fn need_two_copies(stage: &mut OperatorStage<'_>) {
 
 fn calm_day(stage: &mut OperatorStage<'_>) {
     let accept_loss = stage.plan.knobs.ring.quorums.w == 1;
-    let (replaced, gone) = (stage.servers[0], stage.dispensable()[0]);
+    let replaced = stage.servers[0];
+    let gone = stage.dispensable()[0];
     let mut spread = stage.spread();
     if let Spread { to, .. } = &mut spread {
         *to = to.and(Some(stage.servers[1]));
@@ -99,7 +100,8 @@ fn any_commands(stage: &mut OperatorStage<'_>) {
 
 fn any_command(stage: &mut OperatorStage<'_>) -> OperatorCommand {
     let dispensable = [stage.dispensable(), vec![stage.spare()]].concat();
-    let (any, server) = (stage.any_server(), *stage.rng().pick(&dispensable));
+    let any = stage.any_server();
+    let server = *stage.rng().pick(&dispensable);
     let run = match stage.rng().below(12) {
         0 | 1 => Join { server: stage.spare(), virtual_nodes: 16 },
         2 => Join { server, virtual_nodes: *stage.rng().pick(&[2, 32]) },
@@ -128,7 +130,8 @@ fn backups(stage: &mut OperatorStage<'_>) {
             };
             stage.builder.rng.shuffle(&mut stage.servers);
             let silent = stage.rng().below(3) as usize;
-            let (cut_from, timeout) = (stage.servers[..silent].into(), SimDuration::millis(1_500));
+            let cut_from = stage.servers[..silent].into();
+            let timeout = SimDuration::millis(1_500);
             commands.push(OperatorCommand {
                 cut_from,
                 timeout,
@@ -189,7 +192,8 @@ fn second_loss(stage: &mut OperatorStage<'_>) {
     let (key, [one, other]) = choose_holders(stage);
     let at = stage.rng().in_range(2_000..=5_000);
     let put = Op::Kv { after: SimDuration::ZERO, op: KvOp::Put { key, value: "v".into() } };
-    let (talks_to, from) = (Selector::Server(one), SimDuration::millis(at - 480));
+    let talks_to = Selector::Server(one);
+    let from = SimDuration::millis(at - 480);
     stage.plan.clients.push(Client { talks_to, from, ops: vec![put] });
     let mut then = in_sequence(&mut stage.plan.faults);
     then(300_000, withhold_objects(&[one, other]));
@@ -217,8 +221,10 @@ fn second_loss(stage: &mut OperatorStage<'_>) {
 /// A key, and two servers that can be a quorum for it: two homes, or two servers of one zone. The
 /// ring grows until N members remain without them.
 fn choose_holders(stage: &mut OperatorStage<'_>) -> (String, [NodeId; 2]) {
-    let (key, is_sloppy) = (format!("held{}", stage.rng().below(100)), stage.rng().chance(400_000));
-    let (plan, n) = (&mut *stage.plan, 3);
+    let key = format!("held{}", stage.rng().below(100));
+    let is_sloppy = stage.rng().chance(400_000);
+    let plan = &mut *stage.plan;
+    let n = 3;
     let knobs = &mut plan.knobs.ring;
     (knobs.n, knobs.zones, knobs.quorums) =
         (n, n, RingQuorums { r: n - 1, w: 2, sloppy: is_sloppy });
@@ -251,19 +257,24 @@ fn lose_all(name: &str, from: Selector, classes: &[MessageClass]) -> Action {
 /// Few keys fit into a handoff, and nothing else brings a key to its new home. Each read asks only
 /// one home, so it shows if that one lacks the key.
 fn slow_move(stage: &mut OperatorStage<'_>) {
-    let (window, at) = (stage.rng().in_range(160..=600), stage.rng().in_range(2_000..=3_000));
+    let window = stage.rng().in_range(160..=600);
+    let at = stage.rng().in_range(2_000..=3_000);
     stage.builder.spec.set(settings::RING_HANDOFF_BYTES.name, window);
     let knobs = &mut stage.plan.knobs.ring;
     knobs.quorums = RingQuorums { r: 1, w: knobs.n, sloppy: false };
     stage.plan.sampled.push(format!("instead: {}", knobs.quorums));
-    let (spare, leaving, late) = (stage.spare(), stage.dispensable()[0], stage.servers[0]);
+    let spare = stage.spare();
+    let leaving = stage.dispensable()[0];
+    let late = stage.servers[0];
     let get = |nth| KvOp::Get { key: format!("once{}", nth % 24) };
     let ops = (0..72).map(|nth| Op::Kv { after: SimDuration::millis(60), op: get(nth) }).collect();
     let from = SimDuration::millis(at + 4_500);
     stage.plan.clients.push(Client { talks_to: Selector::Server(spare), from, ops });
     let join = |virtual_nodes| Join { server: spare, virtual_nodes };
-    let (kind, span) = (stage.rng().below(5), stage.rng().in_range(2_500..=4_500));
-    let (one, others) = (Selector::Server(late), Selector::Server(late).not());
+    let kind = stage.rng().below(5);
+    let span = stage.rng().in_range(2_500..=4_500);
+    let one = Selector::Server(late);
+    let others = Selector::Server(late).not();
     let mut then = in_sequence(&mut stage.plan.faults);
     then(at * 1_000, lose_all("no repairs", Selector::All, &[ReadRepair, AntiEntropy]));
     let runs = if kind < 2 {
@@ -293,13 +304,15 @@ fn slow_move(stage: &mut OperatorStage<'_>) {
 
 /// The member has done its part, so the move ends without it. It does not learn that for long.
 fn silent_at_the_end(stage: &mut OperatorStage<'_>) {
-    let (at, silent, slow) =
-        (stage.rng().in_range(2_000..=3_000), stage.servers[0], stage.servers[1]);
+    let at = stage.rng().in_range(2_000..=3_000);
+    let silent = stage.servers[0];
+    let slow = stage.servers[1];
     let (run, sender) = match stage.rng().chance(500_000) {
         true => (Join { server: stage.spare(), virtual_nodes: 16 }, slow),
         false => (Leave { server: stage.dispensable()[0] }, stage.dispensable()[0]),
     };
-    let (who, span) = (Selector::Server(silent), stage.rng().in_range(3_000..=6_000));
+    let who = Selector::Server(silent);
+    let span = stage.rng().in_range(3_000..=6_000);
     let mut then = in_sequence(&mut stage.plan.faults);
     then(at * 1_000, lose_all("held", Selector::Server(sender), &[Handoff]));
     then(2_500_000, Action::Pause(who.clone()));
@@ -312,18 +325,21 @@ fn silent_at_the_end(stage: &mut OperatorStage<'_>) {
 }
 
 fn replacements(stage: &mut OperatorStage<'_>) {
-    let (one, other) = (stage.servers[0], stage.servers[1]);
+    let one = stage.servers[0];
+    let other = stage.servers[1];
     if stage.rng().chance(700_000) {
         need_two_copies(stage);
     }
     if stage.rng().chance(500_000) {
         stale_replicas(&mut stage.builder.rng, stage.plan);
     }
-    let (at, kind) = (stage.rng().in_range(1_000..=2_400), stage.rng().below(5));
+    let at = stage.rng().in_range(1_000..=2_400);
+    let kind = stage.rng().below(5);
     if kind < 2 {
         isolate_before(stage, &[one, other], at);
     }
-    let (who, mut then) = (Selector::Server(other), in_sequence(&mut stage.plan.faults));
+    let who = Selector::Server(other);
+    let mut then = in_sequence(&mut stage.plan.faults);
     if kind < 3 {
         let crashed = if kind < 2 { selector(&[one, other]) } else { who.clone() };
         then(at * 1_000, Action::Crash { who: crashed, power: true });
@@ -353,7 +369,8 @@ fn replacements(stage: &mut OperatorStage<'_>) {
 /// Each operator finds all servers up. Between them, they may empty every copy of a key.
 fn replacements_at_once(stage: &mut OperatorStage<'_>) {
     need_two_copies(stage);
-    let (at, n) = (stage.rng().in_range(2_000..=8_000), stage.plan.knobs.ring.n as usize);
+    let at = stage.rng().in_range(2_000..=8_000);
+    let n = stage.plan.knobs.ring.n as usize;
     let count = if stage.rng().chance(600_000) { stage.servers.len() } else { n };
     let spread = *stage.rng().pick(&[0, 0, 5, 40, 600]);
     let chosen = stage.servers[..count].to_vec();
@@ -374,7 +391,8 @@ fn isolated_zone(stage: &mut OperatorStage<'_>) {
     stage.plan.sampled.push(format!("instead: {} zones, {}", knobs.zones, knobs.quorums));
     let in_zone = |server: &NodeId| knobs.zone_of(*server) == knobs.zone_of(NodeId(1));
     let zone = Vec::from_iter(stage.servers.iter().copied().filter(in_zone));
-    let (from, span) = (stage.rng().in_range(200..=2_000), stage.rng().in_range(5_000..=8_000));
+    let from = stage.rng().in_range(200..=2_000);
+    let span = stage.rng().in_range(5_000..=8_000);
     let mut then = in_sequence(&mut stage.plan.faults);
     then(from * 1_000, Action::Partition(vec![selector(&zone)]));
     then(span * 1_000, Action::Heal);
@@ -410,18 +428,21 @@ fn isolated_zone(stage: &mut OperatorStage<'_>) {
 
 /// Keys are deleted only while the server is away, so no collection marks its old disk as outdated.
 fn rejoin(stage: &mut OperatorStage<'_>) {
-    let (server, is_kept) = (stage.servers[0], stage.plan.clients.len() - 1);
+    let server = stage.servers[0];
+    let is_kept = stage.plan.clients.len() - 1;
     for client in &mut stage.plan.clients[..is_kept] {
         client.ops.retain(|op| !matches!(op, Op::Kv { op: KvOp::Delete { .. }, .. }));
     }
-    let (who, back) = (|| Selector::Server(server), stage.rng().in_range(6_000_000..=10_000_000));
+    let who = || Selector::Server(server);
+    let back = stage.rng().in_range(6_000_000..=10_000_000);
     let mut then = in_sequence(&mut stage.plan.faults);
     then(1_400_000, Action::TakeImage { who: who(), name: "member".into() });
     then(back, Action::Crash { who: who(), power: true });
     then(0, Action::RollBack { who: who(), to: "member".into(), safely: false });
     then(100_000, Action::Restart(who()));
     drop(then);
-    let (leave, join) = (Leave { server }, Join { server, virtual_nodes: 16 });
+    let leave = Leave { server };
+    let join = Join { server, virtual_nodes: 16 };
     for (millis, run) in [(1_500, leave), (7_000, join)] {
         let command = OperatorCommand { after: SimDuration::millis(millis), ..stage.rough(0, run) };
         stage.add_operator(vec![OperatorCommand { retries: 1, ..command }]);
@@ -445,7 +466,8 @@ fn disaster(stage: &mut OperatorStage<'_>) {
     stage.add_operator([first].into_iter().chain(rest).collect());
     if stage.rng().chance(600_000) {
         // The restore has seen that the ring is empty, but its writes find no quorum.
-        let (rule, span) = ("no copies", stage.rng().in_range(1_200..=3_000));
+        let rule = "no copies";
+        let span = stage.rng().in_range(1_200..=3_000);
         let mut then = in_sequence(&mut stage.plan.faults);
         then(at * 1_000, lose_all(rule, Selector::All, &[Replicate, Handoff, AntiEntropy]));
         then(span * 1_000, Action::RemoveRule(rule.into()));

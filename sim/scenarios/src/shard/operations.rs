@@ -96,7 +96,8 @@ fn add_clients(builder: &mut PlanBuilder, plan: &mut Plan) {
 fn backups(stage: &mut ClusterStage<'_>) {
     let mut commands = Vec::new();
     for _ in 0..3 {
-        let (partial, page) = (stage.rng().chance(300_000), stage.rng().in_range(1..=30) as u32);
+        let partial = stage.rng().chance(300_000);
+        let page = stage.rng().in_range(1..=30) as u32;
         let prefix = stage.rng().pick(&["", "once", "once1"]).to_string();
         let next = [ClusterProcedure::Restore, ClusterProcedure::Scan { prefix, page }];
         let next = stage.rng().pick(&next).clone();
@@ -123,8 +124,10 @@ fn hurried_backups(stage: &mut ClusterStage<'_>) {
 
 /// The others know only the servers that the group had when its shards left.
 fn new_source(stage: &mut ClusterStage<'_>) {
-    let (at, old) = (CALM + stage.rng().below(2_000), stage.voter_of(2));
-    let (new, name) = (stage.plan.group_servers(2)[3], "no transfers");
+    let at = CALM + stage.rng().below(2_000);
+    let old = stage.voter_of(2);
+    let new = stage.plan.group_servers(2)[3];
+    let name = "no transfers";
     stage.at(at, lose_service_requests(name, Selector::Group(3)));
     let to = |run| OperatorCommand::new(SimDuration::millis(at), Procedure::Cluster(run));
     let change = match stage.rng().chance(500_000) {
@@ -141,18 +144,23 @@ fn new_source(stage: &mut ClusterStage<'_>) {
 
 /// The requests of these servers reach the controller, but no other group.
 fn lose_service_requests(name: &str, from: Selector) -> Action {
-    let (name, to) = (name.into(), Selector::All.and(Selector::Group(1).not()));
-    let (classes, action) = (vec![MessageClass::ServiceRequest], RuleAction::Drop);
+    let name = name.into();
+    let to = Selector::All.and(Selector::Group(1).not());
+    let classes = vec![MessageClass::ServiceRequest];
+    let action = RuleAction::Drop;
     Action::Rule { name, from, to, classes, chance: None, skip: 0, take: None, action }
 }
 
 fn watchers(stage: &mut ClusterStage<'_>) {
-    let (rng, lasting) = (stage.rng(), SimDuration::secs(11));
-    let (prefix, watchers) = (rng.pick(&["", "", "once"]).to_string(), *rng.pick(&[1, 4, 5]));
+    let rng = stage.rng();
+    let lasting = SimDuration::secs(11);
+    let prefix = rng.pick(&["", "", "once"]).to_string();
+    let watchers = *rng.pick(&[1, 4, 5]);
     let mut command = stage.plain(500, ClusterProcedure::Watch { prefix, watchers, lasting });
     // A server that the gateway cannot reach becomes a leader, and serves the clients.
     if stage.rng().chance(500_000) {
-        let (server, at) = (stage.voter_of(2), CALM + stage.rng().in_range(1_000..=3_000));
+        let server = stage.voter_of(2);
+        let at = CALM + stage.rng().in_range(1_000..=3_000);
         command.cut_from.push(server);
         stage.at(at, Action::Transfer { to: s(server.0) });
     }
@@ -185,7 +193,8 @@ fn handovers(stage: &mut ClusterStage<'_>) {
         stage.add_later(commands);
     }
     // A server crashes after one of its next replies to operators, often between two stages.
-    let (at, server) = (CALM + stage.rng().below(5_000), stage.voter_of(2));
+    let at = CALM + stage.rng().below(5_000);
+    let server = stage.voter_of(2);
     let crash = Action::CrashAt {
         who: s(server.0),
         effect: Effect::Reply,
@@ -211,7 +220,8 @@ fn change_after_crash(stage: &mut ClusterStage<'_>) {
     let mut voters = stage.plan.voter_ids(group);
     stage.rng().shuffle(&mut voters);
     voters.pop();
-    let (at, dead) = (CALM + stage.rng().below(5_000), s(voters[0].0));
+    let at = CALM + stage.rng().below(5_000);
+    let dead = s(voters[0].0);
     stage.at(at, Action::Crash { who: dead.clone(), power: false });
     stage.at(at + 3_000, Action::Restart(dead));
     let after = SimDuration::millis(at + size_between(stage.rng(), 1, 400));
@@ -224,7 +234,8 @@ fn change_after_crash(stage: &mut ClusterStage<'_>) {
 /// Two of three voters stay down for the rest of the story. The third may restart, and then does
 /// not know which of its entries are committed.
 fn lost_majority(stage: &mut ClusterStage<'_>) {
-    let (at, groups) = (CALM + stage.rng().in_range(1_000..=5_000), stage.plan.groups);
+    let at = CALM + stage.rng().in_range(1_000..=5_000);
+    let groups = stage.plan.groups;
     let first = stage.rng().in_range(1..=groups.into()) as u32;
     for group in 1..=groups {
         if group != first && !stage.rng().chance(200_000) {
@@ -232,7 +243,8 @@ fn lost_majority(stage: &mut ClusterStage<'_>) {
         }
         let mut voters = stage.plan.voter_ids(group);
         stage.rng().shuffle(&mut voters);
-        let (survivor, lost) = (s(voters[0].0), s(voters[1].0).or(s(voters[2].0)));
+        let survivor = s(voters[0].0);
+        let lost = s(voters[1].0).or(s(voters[2].0));
         if stage.rng().chance(500_000) {
             let early = size_between(stage.rng(), 1, 1_000);
             stage.at(at - early, Action::Crash { who: survivor.clone(), power: true });
@@ -292,7 +304,8 @@ impl ClusterStage<'_> {
 
     /// A command that may time out, be interrupted, miss a server, and be repeated.
     fn rough(&mut self, pause: u64, run: ClusterProcedure) -> OperatorCommand {
-        let (command, servers) = (self.plain(pause, run), self.plan.server_count());
+        let command = self.plain(pause, run);
+        let servers = self.plan.server_count();
         let rng = self.rng();
         let interruption = SimDuration::millis(size_between(rng, 2, 1_000));
         let unreachable = NodeId(rng.in_range(1..=servers.into()) as u32);
@@ -316,10 +329,11 @@ impl ClusterStage<'_> {
     }
 
     fn handover(&mut self, pause: u64) -> OperatorCommand {
-        let (groups, shards) = (self.plan.groups, self.plan.knobs.shards);
+        let groups = self.plan.groups;
+        let shards = self.plan.knobs.shards;
         let rng = self.rng();
-        let (group, shard) =
-            (rng.in_range(2..=groups.into()) as u32, rng.below(shards.into()) as u32);
+        let group = rng.in_range(2..=groups.into()) as u32;
+        let shard = rng.below(shards.into()) as u32;
         let force = rng.chance(300_000);
         let run = match rng.below(3) {
             0 => ClusterProcedure::Join { group, force },
@@ -362,7 +376,8 @@ impl ClusterStage<'_> {
     }
 
     fn add_faults(&mut self) {
-        let (builder, plan) = (&mut *self.builder, &mut *self.plan);
+        let builder = &mut *self.builder;
+        let plan = &mut *self.plan;
         if builder.rng.chance(300_000) {
             plan.net = faults::network(builder);
             plan.sampled.push("an unreliable network".into());

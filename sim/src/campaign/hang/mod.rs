@@ -42,7 +42,9 @@ pub(crate) fn run_watched(
     timeout: Duration,
 ) -> Option<RunReport> {
     let limits = HangLimits::of(timeout, system.options().has_short_steps);
-    let (name, system, spec) = (thread_name(spec), system.clone(), spec.clone());
+    let name = thread_name(spec);
+    let system = system.clone();
+    let spec = spec.clone();
     watch(name, limits, false, move || run_spec_here(&system, &spec, record, fork)).ok()
 }
 
@@ -110,7 +112,8 @@ pub(super) struct WatchedRun<'a> {
 
 impl WatchedRun<'_> {
     pub fn execute(&self, record: Record) -> Result<RunReport, StoppedThread> {
-        let (system, spec) = (self.system.clone(), self.spec.clone());
+        let system = self.system.clone();
+        let spec = self.spec.clone();
         let is_recorded = record != Record::Nothing;
         let run = move || run_spec_here(&system, &spec, record, None);
         watch(thread_name(self.spec), self.limits, is_recorded, run)
@@ -131,7 +134,9 @@ impl WatchedRun<'_> {
         let events = probe.as_ref().and_then(|probe| {
             events_of_stopped_run(probe).or_else(|| {
                 // That recording may be half written. Another one ends before the last step.
-                let (system, spec, last) = (self.system.clone(), self.spec.clone(), probe.events());
+                let system = self.system.clone();
+                let spec = self.spec.clone();
+                let last = probe.events();
                 let run = move || record_here_until(&system, &spec, last);
                 match watch(thread_name(self.spec), limits, true, run) {
                     Ok(report) => Some((report.timeline(), labrpc::Time::from_nanos(0))),

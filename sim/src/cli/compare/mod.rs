@@ -41,7 +41,8 @@ pub fn compare(suites: &[Suite], args: &CompareArgs) -> Result<u8, Usage> {
         suites.iter().find(|suite| front_end(&*suite.system).ring_capabilities().sloppy_quorums);
     let (sharded, ring) = (suites.iter().find(is_sharded).zip(ring))
         .ok_or_else(|| Usage("this program needs a sharded store and a ring to compare".into()))?;
-    let (mut exit_code, mut availability) = (OK, Vec::new());
+    let mut exit_code = OK;
+    let mut availability = Vec::new();
     let mut run = |suite: &Suite, plan: Plan| -> Result<History, Usage> {
         let report = run_plan(&suite.system, &plan, Record::Nothing);
         if let Some(violation) = report.violation().filter(|_| exit_code == OK) {
@@ -75,8 +76,11 @@ pub fn compare(suites: &[Suite], args: &CompareArgs) -> Result<u8, Usage> {
     }
     show("\n| after the write | reads | stale | PBS predicts |\n|---|--:|--:|--:|\n");
     for point in curve.points() {
-        let (from, to, reads) = (point.millis.start, point.millis.end, point.reads);
-        let (stale, predicted) = (100.0 * point.stale, 100.0 * point.predicted);
+        let from = point.millis.start;
+        let to = point.millis.end;
+        let reads = point.reads;
+        let stale = 100.0 * point.stale;
+        let predicted = 100.0 * point.predicted;
         show(format_args!("| {from} to {to} ms | {reads} | {stale:.1} % | {predicted:.1} % |\n"));
     }
     if let Some(path) = &args.plot {

@@ -143,7 +143,9 @@ pub fn judge(before: &Merged, after: &Merged) -> Result<FixVerdict, Usage> {
         }
         has_failed = true;
         let _ = writeln!(fixed.text, "  {}", series_name(series));
-        let (mut failed_since, mut clean, mut seen) = (0, 0, 0);
+        let mut failed_since = 0;
+        let mut clean = 0;
+        let mut seen = 0;
         for (seed, run) in after.runs().get(series).into_iter().flatten() {
             if run.is_failure() {
                 failed_since += 1;

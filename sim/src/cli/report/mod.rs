@@ -125,7 +125,8 @@ fn exit_code(merged: &Merged, is_inconclusive: bool) -> u8 {
 fn read(paths: &[PathBuf], args: &ReportArgs) -> Result<(Merged, bool), Usage> {
     let mut merged = Merged::default();
     merged.any_build = args.any_build;
-    let (mut has_bad, mut known) = (false, BTreeSet::new());
+    let mut has_bad = false;
+    let mut known = BTreeSet::new();
     for path in paths {
         // Overlapping shell patterns can name a file twice.
         if !known.insert(path) {
@@ -189,7 +190,8 @@ fn counts(merged: &Merged) -> String {
     let mut text = String::from("\n     runs   failed  seeds\n");
     for (series, runs) in merged.runs() {
         let failed = runs.values().filter(|run| run.is_failure()).count();
-        let (first, last) = (runs.keys().next(), runs.keys().next_back());
+        let first = runs.keys().next();
+        let last = runs.keys().next_back();
         let (first, last) = first.zip(last).expect("a series has at least one run");
         let seeds = format!("{first}..={last}");
         let _ =
@@ -258,7 +260,8 @@ fn failures(merged: &Merged, most: usize) -> String {
 
 /// The totals, and notes on runs that did not test everything.
 fn remarks(merged: &Merged) -> String {
-    let (runs, seconds) = (format_count(merged.len(), "run"), merged.virtual_seconds);
+    let runs = format_count(merged.len(), "run");
+    let seconds = merged.virtual_seconds;
     let mut text =
         format!("{runs}: {seconds:.0} simulated seconds, {} messages\n", merged.messages);
     text.push_str(&campaign::coverage_notes(merged.skipped, &merged.waived, &merged.not_checked));

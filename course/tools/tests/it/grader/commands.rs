@@ -92,7 +92,8 @@ fn bad_arguments_get_one_line() {
 fn the_autograder_for_gradescope_grades_within_the_default_memory() {
     let dir = with_secret();
     stdout(run(&dir, "course gradescope --part 3A,3B --seeds 2 --secret secret"));
-    let (root, zip) = (dir.path(), fs::File::open(dir.path().join("autograder.zip")).unwrap());
+    let root = dir.path();
+    let zip = fs::File::open(dir.path().join("autograder.zip")).unwrap();
     let source = root.join("source");
     zip::ZipArchive::new(zip).unwrap().extract(&source).unwrap();
     stdout(Command::new("bash").arg("-n").arg(source.join("setup.sh")).output().unwrap());

@@ -40,7 +40,8 @@ impl PlayedMachine {
     /// The compiler and the worker execute these commands, and then succeed.
     fn new(on_compile: &str, on_request: &str) -> PlayedMachine {
         let dir = with_secret();
-        let (root, program) = (dir.path(), format!("exec {PROGRAM:?} \"$@\""));
+        let root = dir.path();
+        let program = format!("exec {PROGRAM:?} \"$@\"");
         let tools = [("bin/cargo", CARGO), ("bin/rustc", RUSTC), ("worker", WORKER)];
         let unused = ["bin/cc", "bin/curl", "bin/rustup"].map(|name| (name, "exit 1"));
         for (name, body) in tools.into_iter().chain(unused).chain([("program", &*program)]) {

@@ -74,7 +74,8 @@ pub(super) fn row(results: &PartResults, notes: &MutantNotes) -> String {
     let [equivalent, correct, missed, unknown] =
         [Some(Survival::Equivalent), Some(Survival::Correct), Some(Survival::Missed), None]
             .map(|wanted| survivors.iter().filter(|(it, _)| kind(it) == wanted).count());
-    let (all, replacements) = (share(|_| true), share(|it| !it.mutant.is_omission));
+    let all = share(|_| true);
+    let replacements = share(|it| !it.mutant.is_omission);
     format!(
         "| {part} | {seeds} | {} of {mutants} | {equivalent} | {all} | {replacements} | {correct} \
          | {missed} | {unknown} |\n",

@@ -236,7 +236,8 @@ impl Worker {
 
     /// Reads the next page of changes. Returns true, because a read has no effect.
     async fn watch(&mut self, prefix: Bytes, store_of: &[u8], from_now: bool) -> bool {
-        let (process, shard) = (self.process, self.shard_of(store_of));
+        let process = self.process;
+        let shard = self.shard_of(store_of);
         let cursor = self.last_seen.watches.entry((shard, prefix.clone())).or_default();
         let after = if from_now { u64::MAX } else { *cursor };
         let request = ChangesRequest { shard, prefix, after };
@@ -289,7 +290,8 @@ impl Worker {
         let controller = self.controller.as_mut().expect("the plan fits the system under test");
         let deadline = self.client.deadline();
         let result = self.client.unless_stopped(controller.request(&ask, deadline)).await;
-        let (is_known, error) = (is_known(&result), error(&result));
+        let is_known = is_known(&result);
+        let error = error(&result);
         self.client.lab.report(&ClientReport::ControllerReturned { process, result });
         if let Some(error) = error {
             let is_write = !matches!(ask, ControllerRequest::Query(_));
@@ -386,7 +388,8 @@ impl LastSeen {
             }
             KvOp::Delete { key } => KvCall::Delete { key: bytes(key) },
             KvOp::Cas { key, by_version, value } => {
-                let (key, value) = (bytes(key), bytes(value));
+                let key = bytes(key);
+                let value = bytes(value);
                 let (held, version) = self.keys.get(&key).cloned().unwrap_or((None, 0));
                 let expect =
                     if *by_version { Expect::Version(version) } else { Expect::Value(held) };

@@ -64,8 +64,10 @@ impl ProtocolMonitor for RaftMonitor {
 
     fn progress(&self, node: NodeId) -> LogProgress {
         let known = self.oracles.ghost_state_of_server(node);
-        let (log, applied) = (&known.server(node).durable.log, known.server(node).applied);
-        let (last, last_term) = (log.last(), log.last_term());
+        let log = &known.server(node).durable.log;
+        let applied = known.server(node).applied;
+        let last = log.last();
+        let last_term = log.last_term();
         LogProgress { base: log.base, last, last_term, applied, commit: known.commit_index() }
     }
 

@@ -51,7 +51,8 @@ pub struct RaftMonitor {
 impl RaftMonitor {
     pub fn new(ledger: RunLedger) -> RaftMonitor {
         let RunLedger { system, plan, .. } = &ledger;
-        let (servers, operators) = (plan.server_count(), ledger.spec.operators.len());
+        let servers = plan.server_count();
+        let operators = ledger.spec.operators.len();
         RaftMonitor {
             oracles: Oracles::of(&ledger.spec, system),
             early_failure: None,
@@ -245,8 +246,8 @@ impl RaftMonitor {
     fn repaired(&mut self, stamp: EventTime, node: NodeId, view: &View<'_>) {
         let known = self.oracles.ghost_state_of_server(node);
         let is_damaged = self.ledger.disk_faults.corrupted().contains(node);
-        let (is_damaged, before) =
-            (is_damaged || known.server(node).lost_data, known.summary(node));
+        let is_damaged = is_damaged || known.server(node).lost_data;
+        let before = known.summary(node);
         let (last, term) = before.last;
         let is_committed = known.committed(last).is_some_and(|entry| entry.term == Some(term));
         self.data_lost(stamp, node, view);
