@@ -70,7 +70,8 @@ macro_rules! bugs {
                         $crate::bug_macros::directed!($directed),
                     )),+),+
                 };
-                let (name, about) = (self.name(), self.about());
+                let name = self.name();
+                let about = self.about();
                 sim_model::system::BugInfo { name, about, directed, classification: Some(classification) }
             }
         }

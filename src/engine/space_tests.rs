@@ -60,7 +60,8 @@ fn a_deep_index_equals_the_memory_engine_through_sweeps_and_restarts() {
             let opened = DiskEngine::open(Box::new(file.clone()), OPTIONS).unwrap();
             assert!(opened.checkpoint().unwrap().head == head, "seed {seed}, round {round}");
             if round > 40 && rng.chance(200_000) {
-                (engine, kept) = (opened, Vec::new());
+                engine = opened;
+                kept = Vec::new();
             }
         }
     }

@@ -260,7 +260,8 @@ impl Loader {
         let Some((head, _)) = split_item(&self.decoder.pending, 8) else { return Ok(()) };
         let end = 8 + head.len();
         let bytes = Bytes::from(std::mem::take(&mut self.decoder.pending));
-        (self.head, self.decoder.has_head) = (Some(bytes.slice(8..end)), true);
+        self.head = Some(bytes.slice(8..end));
+        self.decoder.has_head = true;
         self.push_rows(&bytes[end..])
     }
 

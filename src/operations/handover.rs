@@ -191,7 +191,8 @@ impl ClusterProcedures<'_> {
             let timeout = if is_slow { SLOW_REPLY_TIMEOUT } else { REPLY_TIMEOUT };
             let nodes = self.statuses(timeout).await;
             if self.env().now().since(asked_at) >= ROOM_INTERVAL {
-                (full, asked_at) = (self.full_recipients(&nodes).await, self.env().now());
+                full = self.full_recipients(&nodes).await;
+                asked_at = self.env().now();
             }
             if meter.has_advanced(&nodes, &full) {
                 advanced_at = self.env().now();

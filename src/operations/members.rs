@@ -115,7 +115,8 @@ impl ClusterProcedures<'_> {
                     members.learners.is_empty()
                         && voters.iter().any(|voter| !members.voters.contains(voter))
                 });
-                (leader, settled) = (status.map(|status| status.id), None);
+                leader = status.map(|status| status.id);
+                settled = None;
             }
             if let Some(current) = leader.filter(|_| leader != informed) {
                 let introduction = self.0.introduce(voters, current).await;

@@ -139,13 +139,17 @@ impl ShardTail {
     fn add(&mut self, asked_at: Time, page: ChangePage, kept_bytes: usize) {
         match page {
             ChangePage::Changes { latest, .. } if self.asked_at.is_none() => {
-                (self.base, self.until, self.latest, self.asked_at) =
-                    (latest, latest, latest, Some(asked_at));
+                self.base = latest;
+                self.until = latest;
+                self.latest = latest;
+                self.asked_at = Some(asked_at);
             }
             ChangePage::Changes { changes, until, latest } if latest >= self.until => {
                 self.bytes += changes.iter().map(size_of_change).sum::<usize>();
                 self.changes.extend(changes);
-                (self.until, self.latest, self.asked_at) = (until, latest, Some(asked_at));
+                self.until = until;
+                self.latest = latest;
+                self.asked_at = Some(asked_at);
             }
             // The next request begins again at the latest revision.
             _ => (self.changes, self.bytes, self.asked_at) = Default::default(),

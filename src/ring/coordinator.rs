@@ -152,8 +152,10 @@ impl RingNode {
         } else {
             self.new_id()
         };
-        (call.homes, call.widened_at) = (self.view.homes(&call.key), self.now);
-        (call.asked, call.answered) = (call.homes.all().iter().copied().collect(), BTreeSet::new());
+        call.homes = self.view.homes(&call.key);
+        call.widened_at = self.now;
+        call.asked = call.homes.all().iter().copied().collect();
+        call.answered = BTreeSet::new();
         if let Some(read) = &mut call.read {
             let known = call.asked.iter().filter_map(|home| self.generations.get_key_value(home));
             let generations = known.map(|(home, generation)| (*home, *generation)).collect();

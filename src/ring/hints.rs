@@ -139,7 +139,8 @@ impl RingNode {
         }
         let mut table = self.view.table().clone();
         for row in table.values_mut().filter(|row| row.is_removed()) {
-            (row.version, row.virtual_nodes) = (u64::MAX, 0);
+            row.version = u64::MAX;
+            row.virtual_nodes = 0;
         }
         self.set_members(table);
     }

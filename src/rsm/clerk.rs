@@ -294,7 +294,8 @@ impl<M: StateMachine> ServiceClerk<M> {
             self.env.rng("clerk").below(u64::MAX / 2).wrapping_add(self.env.next_id_in_boot());
         match self.request(Request::Register { nonce }, deadline).await? {
             Response::Registered(session) => {
-                (self.session, self.seq) = (Some(session), 0);
+                self.session = Some(session);
+                self.seq = 0;
                 Ok(session)
             }
             _ => Err(Failure::Unknown),

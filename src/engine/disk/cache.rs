@@ -26,7 +26,8 @@ impl NodeCache {
             self.stats.misses += 1;
             return None;
         };
-        (*is_used, self.stats.hits) = (true, self.stats.hits + 1);
+        *is_used = true;
+        self.stats.hits = self.stats.hits + 1;
         Some(node.clone())
     }
 
@@ -44,7 +45,9 @@ impl NodeCache {
     }
 
     pub fn clear(&mut self) {
-        (self.nodes, self.hand, self.stats.bytes) = (BTreeMap::new(), 0, 0);
+        self.nodes = BTreeMap::new();
+        self.hand = 0;
+        self.stats.bytes = 0;
     }
 
     pub fn remove(&mut self, offset: u64) {

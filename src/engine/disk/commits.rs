@@ -208,7 +208,9 @@ impl Committer {
         manifest.label = batch.label;
         self.latest.manifest = Arc::new(Mutex::new(self.finish(&mut writer, manifest)?));
         self.head = batch.head.clone().unwrap_or_else(|| self.head.clone());
-        (self.batch_bytes, self.sweeps, self.is_busy) = (writer.out.written, 0, true);
+        self.batch_bytes = writer.out.written;
+        self.sweeps = 0;
+        self.is_busy = true;
         Ok(self.checkpoint())
     }
 

@@ -111,7 +111,8 @@ impl<'a> OldPieces<'a> {
         }
         let (mut at, mut run) = found.map(|(at, nth)| (at, nth..nth + 1))?;
         while at >= size && run.start > 0 && self.take(run.start - 1, &bytes[at - size..]) {
-            (at, run.start) = (at - size, run.start - 1);
+            at = at - size;
+            run.start = run.start - 1;
         }
         while self.take(run.end, &bytes[at + run.len() * size..]) {
             run.end += 1;
@@ -136,7 +137,8 @@ pub fn write(
             let sum = RollingSum::of(new).value();
             pieces.push(HeadPiece { place: out.append(new)?.into(), sum });
         }
-        (head, expected) = (&head[at + run.len() * size..], run.end);
+        head = &head[at + run.len() * size..];
+        expected = run.end;
         pieces.extend_from_slice(&old.pieces[run]);
     }
     let unused = old.pieces.iter().zip(old.unused).filter(|(_, content)| content.is_some());

@@ -137,7 +137,8 @@ impl Cursor {
         {
             match self.read(index, root, &from) {
                 Err(EngineError::Damaged { .. }) if self.step > 1 => {
-                    (self.rest, self.step) = (Some(from), 1);
+                    self.rest = Some(from);
+                    self.step = 1;
                 }
                 Err(EngineError::Damaged { .. }) => {}
                 other => other?,
@@ -165,7 +166,8 @@ impl Cursor {
         while end < leaf.count().min(first + self.step) && size < SCAN_BYTES {
             let place = leaf.entry(end).1.place();
             places.extend_from_slice(place);
-            (end, size) = (end + 1, size + size_at(place));
+            end = end + 1;
+            size = size + size_at(place);
         }
         if end < leaf.count() {
             self.rest = Some(Bound::Included(Bytes::copy_from_slice(leaf.entry(end).0)));

@@ -68,7 +68,8 @@ impl Manifest {
         let mut bytes = labgob::encode(self).expect("the file is within its limit");
         let mut depth = 0_u8;
         while depth == 0 || bytes.len() > MAX_PLACE {
-            (bytes, depth) = (out.append(&bytes)?, depth + 1);
+            bytes = out.append(&bytes)?;
+            depth = depth + 1;
             self.own_places.extend_from_slice(&bytes);
         }
         self.usage.add(&self.own_places);

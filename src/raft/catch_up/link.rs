@@ -69,7 +69,9 @@ impl Link {
 
     /// The follower begins to catch up. Its link may have changed while it was away.
     pub fn restart(&mut self, lag: u64) {
-        (self.pace, self.timed, self.allowance) = (Pace::default(), None, lag);
+        self.pace = Pace::default();
+        self.timed = None;
+        self.allowance = lag;
         self.quick_bytes = 0;
     }
 

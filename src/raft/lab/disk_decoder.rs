@@ -75,7 +75,8 @@ impl DecodedDisk {
                 None => Ok(decoded),
             };
         };
-        (decoded.log, decoded.position.chain) = (log, salt);
+        decoded.log = log;
+        decoded.position.chain = salt;
         let file = disk.content(&decoded.log).unwrap_or_default();
         decoded.sealed = decoded.position.seal(&decoded.log, &file, owner)?;
         let is_complete = self.decoded_bytes.len() == self.position.offset;

@@ -150,7 +150,9 @@ fn added_bytes(
     if row.target == count {
         return added;
     }
-    (row.virtual_nodes, row.target, row.has_left) = (count, count, count == 0);
+    row.virtual_nodes = count;
+    row.target = count;
+    row.has_left = count == 0;
     let after = RingView::new(config, table);
     for position in (0..SAMPLES).map(|nth| nth * (u64::MAX / SAMPLES)) {
         let old = before.homes_at(position);

@@ -188,7 +188,8 @@ impl RingStorage {
                 if bug!(node.tuning, operations::RECORDS_LOST_AT_CHECKPOINT) => {}
             CheckpointPhase::Committing(_) => encode_into(&mut self.later),
             CheckpointPhase::Committed => {
-                (encoded, replaces) = (std::mem::take(&mut self.later), true);
+                encoded = std::mem::take(&mut self.later);
+                replaces = true;
                 encoded.push(&RingLogRecord::Checkpoint(self.latest.last().index));
                 self.phase = CheckpointPhase::Recording;
             }
@@ -261,7 +262,8 @@ impl RingStorage {
             self.phase = CheckpointPhase::Committed;
         } else {
             // The log keeps all its records, and counts as short again.
-            (self.phase, self.later) = (CheckpointPhase::Idle, EncodedRecords::default());
+            self.phase = CheckpointPhase::Idle;
+            self.later = EncodedRecords::default();
             self.rewritten = self.log_size;
         }
         Poll::Ready(Ok(()))

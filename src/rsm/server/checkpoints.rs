@@ -91,7 +91,8 @@ impl Checkpoints {
     /// Counts an applied entry, which has read or generated this many bytes of rows.
     pub fn count(&mut self, id: EntryId, payload: &Payload, bytes_read: u64) {
         let size = payload.size() as u64 + ENTRY_OVERHEAD;
-        (self.applied, self.idle_checks) = (id, 0);
+        self.applied = id;
+        self.idle_checks = 0;
         self.log_bytes += size;
         // A changed row has the size of its command after a put, and of the old row after a small
         // append. At worst, this is too low by half.
@@ -140,8 +141,10 @@ impl<M: StateMachine> Driver<M> {
         let batch = self.env.run_long(|| self.replica.take_batch_reusing(term, spare.into()));
         checkpoints.storage.room.begin_checkpoint();
         checkpoints.committing = Some(checkpoints.storage.commit(&checkpoints.latest, batch));
-        (checkpoints.log_bytes, checkpoints.buffered_bytes) = (0, 0);
-        (checkpoints.is_requested, checkpoints.upkeeps) = (false, 0);
+        checkpoints.log_bytes = 0;
+        checkpoints.buffered_bytes = 0;
+        checkpoints.is_requested = false;
+        checkpoints.upkeeps = 0;
         if bug!(self, CompactionBeforeCommit) {
             self.node.snapshot(index, Bytes::new());
         }
@@ -218,7 +221,8 @@ impl<M: StateMachine> Driver<M> {
         if let Some(head) = self.checkpoints.latest.release_head(&self.env.tuning()) {
             self.checkpoints.storage.swap_spare_head(head);
         }
-        (self.checkpoints.committing, self.checkpoints.latest) = (None, stored);
+        self.checkpoints.committing = None;
+        self.checkpoints.latest = stored;
         if !self.checkpoints.exports.is_empty() {
             self.checkpoints.expire_exports(&self.env);
         }

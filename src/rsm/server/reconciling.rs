@@ -91,7 +91,8 @@ impl<M: StateMachine> Driver<M> {
         if it.waiting.is_empty() || it.backoff.is_some() && it.applied == applied {
             return false;
         }
-        (it.applied, it.backoff) = (applied, None);
+        it.applied = applied;
+        it.backoff = None;
         it.in_log += it.waiting.len();
         it.unanswered += it.waiting.len();
         for command in std::mem::take(&mut it.waiting) {

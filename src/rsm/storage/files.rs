@@ -281,7 +281,8 @@ impl Files {
         let checkpoint = checkpoint.ok_or_else(|| DiskError::Full(INCOMING.into()))?;
         let is_on_disk = self.config.engine.kind == EngineKind::Disk;
         if let Some(loaded) = batch.label.received {
-            (receiving.committed, receiving.unsaved) = (loaded, None);
+            receiving.committed = loaded;
+            receiving.unsaved = None;
             if is_on_disk {
                 self.room.set_received(loaded);
             }

@@ -341,7 +341,8 @@ impl Room {
     pub(super) fn set_received(&self, offset: u64) {
         self.with((), |it| {
             let written = if offset == 0 { u64::MAX } else { offset.saturating_sub(it.received) };
-            (it.incoming, it.received) = (it.incoming.saturating_sub(written), offset);
+            it.incoming = it.incoming.saturating_sub(written);
+            it.received = offset;
         });
     }
 }

@@ -110,7 +110,8 @@ impl Clerk {
             cursor.pages.push(self.read_page(&cursor, shard, share, &mut deadline).await?);
         }
         while let Some((_, shard)) = cursor.shortest()
-            && let (page, complete) = (&cursor.pages[shard], cursor.complete_keys())
+            && let page = &cursor.pages[shard]
+            && let complete = cursor.complete_keys()
             && complete < limit
             && page.items.len() as u64 == page.asked
         {
