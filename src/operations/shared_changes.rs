@@ -157,7 +157,8 @@ impl ShardTail {
         while self.bytes > kept_bytes
             && let Some(oldest) = self.changes.pop_front()
         {
-            (self.base, self.bytes) = (oldest.revision, self.bytes - size_of_change(&oldest));
+            self.base = oldest.revision;
+            self.bytes -= size_of_change(&oldest);
         }
     }
 

@@ -224,7 +224,8 @@ impl ShardPoller {
         loop {
             if self.requests == self.positions.len() {
                 self.env.sleep(self.pause).await;
-                (self.requests, self.pause) = (0, (self.pause * 2).min(MAX_PAUSE));
+                self.requests = 0;
+                self.pause = (self.pause * 2).min(MAX_PAUSE);
             }
             self.requests += 1;
             self.positions.rotate_left(1);

@@ -90,7 +90,8 @@ impl LoadTable {
         });
         for cell in cells.iter() {
             let load = &mut loads[range_at(cell.first) as usize];
-            (load.keys, load.bytes) = (load.keys + cell.digest.keys, load.bytes + cell.bytes);
+            load.keys += cell.digest.keys;
+            load.bytes += cell.bytes;
         }
         (0..).zip(loads).filter(|(_, load)| *load != RangeLoad::default()).collect()
     }

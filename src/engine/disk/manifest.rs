@@ -73,7 +73,8 @@ impl Manifest {
             self.own_places.extend_from_slice(&bytes);
         }
         self.usage.add(&self.own_places);
-        (self.tail, self.number) = (out.finish()?, self.number + 1);
+        self.tail = out.finish()?;
+        self.number += 1;
         if !bug!(tuning, space::HEADER_BEFORE_RECORDS) {
             file.sync()?;
         }

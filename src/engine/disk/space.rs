@@ -126,7 +126,8 @@ impl<'a> Appender<'a> {
             self.file.sync()?;
             self.unsynced = 0;
         }
-        (self.tail, self.next_segment) = (start, self.next_segment + 1);
+        self.tail = start;
+        self.next_segment += 1;
         Ok(())
     }
 
@@ -143,7 +144,8 @@ impl<'a> Appender<'a> {
                 limit.was_hit.store(true, Ordering::Relaxed);
             }
             written?;
-            (self.written, self.unsynced) = (self.written + len, self.unsynced + len);
+            self.written += len;
+            self.unsynced += len;
             self.buffer.clear();
         }
         Ok(())

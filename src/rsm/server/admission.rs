@@ -117,7 +117,8 @@ impl<M: StateMachine> Driver<M> {
             let it = &mut self.admission;
             it.waiting = None;
             it.unapplied.insert(key, cost);
-            (it.unapplied_cost, it.accepted) = (it.unapplied_cost + cost, it.accepted + cost);
+            it.unapplied_cost += cost;
+            it.accepted += cost;
             return true;
         }
         false
