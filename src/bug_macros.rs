@@ -1,7 +1,7 @@
 //! How a lab declares the bugs that can be planted in it.
 //!
 //! A planted bug is a common mistake that `--bug NAME` switches on, to show that the checks find
-//! it. To read the correct code, skip every `bug!`. The macro has three forms:
+//! it. Until then, `bug!` does nothing as a statement, and is false as a condition.
 //!
 //! | form | if the bug is planted |
 //! |---|---|

@@ -18,13 +18,13 @@
 //!
 //! # Where to start reading
 //!
-//! Each lab's `mod.rs` gives a reading order. The files next to it contain what the paper and the
-//! course describe, and its folders contain everything else.
+//! Each lab's `mod.rs` gives a reading order. The files next to it contain the core algorithm, and
+//! its folders contain the rest, such as snapshots and storage.
 //!
 //! * For Figure 2 of the Raft paper, open `raft/mod.rs`, which maps each rule to its function.
 //! * For duplicate detection, open `kvraft/mod.rs`, which follows a `Put` and its retry.
 //!
-//! You can skip every `bug!`. It marks a deliberate mistake, which is off unless a test plants it.
+//! A `bug!` marks a deliberate mistake, which is off unless a test plants it.
 //!
 //! # Example
 //!

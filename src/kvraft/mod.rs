@@ -25,13 +25,14 @@
 //! | step | file in `src/` | function |
 //! |---|---|---|
 //! | The application calls the clerk. | `kvraft/clerk.rs` | `Clerk::put` |
+//! | A new clerk first registers a session. | `rsm/clerk.rs` | `ServiceClerk::register` |
 //! | The Put gets a session id and a sequence number. | `rsm/clerk.rs` | `ServiceClerk::command` |
 //! | The leader proposes it to Raft. | `rsm/server.rs` | `Driver::accept_requests` |
 //! | Every server applies the committed entry. | `rsm/replica.rs` | `Replica::apply_once` |
 //! | The sequence number turns out to be new. | `rsm/sessions.rs` | `Sessions::check` |
 //! | The map stores the value. | `kvraft/machine.rs` | `Kv::apply_write` |
 //! | The session saves the number and the reply. | `rsm/sessions.rs` | `Sessions::record` |
-//! | The leader replies to the clerk. | `rsm/server.rs` | `Driver::reply_up_to` |
+//! | The leader replies to the clerk. | `rsm/server/replies.rs` | `Driver::reply_up_to` |
 //!
 //! # Duplicate detection: the path of a retry (§8)
 //!
@@ -44,6 +45,9 @@
 //! |---|---|---|
 //! | A retry keeps its sequence number. | `rsm/clerk.rs` | `ServiceClerk::send` |
 //! | A number equal to the last one is a duplicate. | `rsm/sessions.rs` | `Sessions::check` |
+//! | A lower number is stale, and is not executed. | `rsm/sessions.rs` | `Sessions::check` |
+//! | Nor is a command of an evicted session. | `rsm/sessions.rs` | `Sessions::check_unknown` |
+//! | A retry of a pending command shares its log entry. | `rsm/server.rs` | `Driver::submit` |
 //! | A known duplicate is answered without the log. | `rsm/replica.rs` | `Replica::cached_reply` |
 //! | A logged duplicate only gets the saved reply. | `rsm/replica.rs` | `Replica::apply_once` |
 //! | Snapshots include the session table. | `rsm/sessions.rs` | `Sessions::save`, `load` |

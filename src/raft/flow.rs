@@ -7,17 +7,6 @@ use super::types::{Entry, EntryId, Index, Role, Term};
 use crate::pacing::pace::SMALLEST_PIECE;
 use labrpc::NodeId;
 
-impl AppendEntries {
-    /// Whether this heartbeat announces a large entry. The flag is encoded in `match_term`, which
-    /// is otherwise unused when `match_index` is 0.
-    #[inline]
-    pub(super) fn is_announcement(&self) -> bool {
-        self.match_index == Index(0)
-            && (self.prev_log, self.match_term) == (EntryId::ZERO, self.term)
-            && self.entries.is_empty()
-    }
-}
-
 impl Raft {
     /// Figure 2, leaders, third rule (§5.3): if the last log index is at least a follower's
     /// `nextIndex`, send it the missing entries, or a snapshot if they have been compacted.
@@ -51,6 +40,7 @@ impl Raft {
 
     fn can_send(&self, peer: NodeId, progress: &Progress) -> bool {
         let most = self.config.max_inflight;
+        // Extension: catch_up.
         let link = self.links.get(&peer);
         progress.can_send(link.map_or(most, |link| link.window(progress.match_index, most)))
     }
@@ -101,6 +91,7 @@ impl Raft {
         }
     }
 
+    // Extension: catch_up.
     /// Warns the follower if the next message starts with an entry large enough to delay
     /// heartbeats. See [`super::driver::keepalive`].
     #[inline]
@@ -135,5 +126,17 @@ impl Raft {
         let bytes =
             log.bytes_after(self.volatile.last_applied).saturating_sub(log.bytes_after(index));
         bytes > self.config.max_backlog_bytes
+    }
+}
+
+// Extension: catch_up.
+impl AppendEntries {
+    /// Whether this heartbeat announces a large entry. The flag is encoded in `match_term`, which
+    /// is otherwise unused when `match_index` is 0.
+    #[inline]
+    pub(super) fn is_announcement(&self) -> bool {
+        self.match_index == Index(0)
+            && (self.prev_log, self.match_term) == (EntryId::ZERO, self.term)
+            && self.entries.is_empty()
     }
 }

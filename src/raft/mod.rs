@@ -23,7 +23,8 @@
 //! **You can skip three kinds of line:**
 //!
 //! * `bug!(...)` is a deliberate mistake that can be switched on to test the simulator. Normally it
-//!   does nothing, and in a condition it is `false`. To get a copy of the code without these bugs,
+//!   does nothing, so skip it where it is a statement. Inside a condition, read it as `false`; the
+//!   rest of that line is real code. To get a copy of the code without these bugs,
 //!   run `cargo xtask strip-bugs --out DIR`.
 //! * `// Extension: reads.` marks code that Figure 2 does not need, and says where it leads: here,
 //!   to `extensions/reads.rs` (`catch_up` is a folder of its own). The comment applies to the line
@@ -60,7 +61,7 @@
 //! | rule | where |
 //! |---|---|
 //! | Initialize the state at boot | `core.rs`: `Raft::new`; `state.rs`: `VolatileState::new` |
-//! | Persist before responding | `ready.rs`: `send_after`; `writes.rs`: `on_durable` |
+//! | Persist before responding | `ready.rs`: `send_after` (votes), `send_acceptance_after` (entries) and `Promise::is_durable`; `writes.rs`: `on_durable` |
 //! | Reinitialize the leader's state after an election | `election.rs`: `reset_progress` |
 //!
 //! ## RPC arguments and results
@@ -140,7 +141,7 @@
 //! * `noop_on_election`: a new leader's first AppendEntries carries a no-op entry, so that entries
 //!   from earlier terms commit without waiting for a client (§8).
 //!
-//! The others keep a server from waiting for the network, the disk or the service:
+//! The other differences are these:
 //!
 //! * Once it knows where a follower's log matches its own, the leader advances `nextIndex` as it
 //!   sends entries rather than when the reply arrives (thesis 10.2.2).
@@ -148,8 +149,13 @@
 //! * The leader sends entries while it is still writing them, and counts its own copy only when the
 //!   write is durable (thesis 10.2.1).
 //! * The service applies entries asynchronously, so `last_delivered` tracks what it has been given
-//!   and `last_applied` what it has finished. If too many entries pile up, the server stops
-//!   accepting new ones.
+//!   and `last_applied` what it has finished. It gets a committed entry only when this server's own
+//!   copy is durable.
+//! * A leader refuses commands while `max_uncommitted` entries are uncommitted, and a server stops
+//!   accepting entries while more than `max_backlog_bytes` are waiting for the service.
+//! * A candidate counts its own vote only once that vote is durable, and it resends RequestVote to
+//!   servers that have not replied.
+//! * After a restart, `commitIndex` starts at the snapshot's last index, if there is a snapshot.
 //!
 //! # Beyond Figure 2
 //!

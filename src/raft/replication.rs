@@ -35,7 +35,9 @@ impl Raft {
         // entries from earlier terms cannot commit without it (§5.4.2).
         let is_full = (uncommitted >= self.config.max_uncommitted || self.has_backlog_up_to(last))
             && self.last_log().term == self.term();
-        if self.leader.transfer.is_some() || is_full {
+        // Extension: transfer.
+        let is_stepping_down = self.leader.transfer.is_some();
+        if is_full || is_stepping_down {
             return Err(ProposeError::Busy);
         }
         let id = EntryId::new(self.term(), last.next());

@@ -4,6 +4,7 @@
 //! deadline passes, the clerk reports whether the command *may* have been executed; it never
 //! guesses.
 
+mod bugs;
 mod large_request;
 pub(crate) mod out_of_space;
 
@@ -360,6 +361,7 @@ impl<M: StateMachine> ServiceClerk<M> {
         end: Time,
     ) -> Result<FinalResponse<M>, Failure> {
         let kind = self.kinds.for_request(request);
+        // The request is encoded once, so every retry has the same session and sequence number.
         let body = encoded(request, self.last_size + self.last_size / 2);
         self.last_size = body.len().min(64 << 10);
         let is_large =
@@ -379,15 +381,8 @@ impl<M: StateMachine> ServiceClerk<M> {
             }
             let until = deadline.min(now + self.config.attempt_timeout);
             self.refresh_servers();
-            let body = match *request {
-                Request::Operate { session, ref command, .. }
-                    if bug!(self, RetryNewSeq) && was_sent =>
-                {
-                    self.seq += 1;
-                    encoded::<_, M::Query>(&Request::Operate { session, seq: self.seq, command }, 0)
-                }
-                _ => body.clone(),
-            };
+            let body = body.clone();
+            bug!(self, RetryNewSeq => let body = self.renumber(request, was_sent).unwrap_or(body));
             let server = self.presumed_leader();
             let response = if is_large {
                 Box::pin(self.attempt_large((kind, body), end, &mut was_sent)).await

@@ -144,6 +144,7 @@ impl<M: StateMachine> Replica<M> {
             }
             Ok(LogCommand::Operate { session, seq, command }) => {
                 self.generated_bytes += M::generated_bytes(&command);
+                // shardkv keeps its sessions with its shards. kvraft uses the replica's table.
                 if M::MANAGES_SESSIONS {
                     self.machine.apply_once(index, session, seq, &command)
                 } else {

@@ -13,6 +13,7 @@
 //! leader may replace an uncommitted one at the same index (thesis 3.5).
 
 mod admission;
+mod bugs;
 mod checkpoints;
 mod encoding;
 pub(crate) mod parts;
@@ -247,6 +248,8 @@ impl<M: StateMachine> Driver<M> {
 
     // --- requests
 
+    /// Handles client requests. A Put arrives as [`Request::Operate`]: a known duplicate gets its
+    /// saved reply, and a new command goes to Raft through `submit`.
     fn accept_requests(&mut self, context: &mut Context<'_>) -> bool {
         let mut progress = false;
         while let Poll::Ready(request) = self.env.poll_accept(context) {
@@ -273,10 +276,11 @@ impl<M: StateMachine> Driver<M> {
                     self.respond(&request, Response::Malformed)
                 }
                 Ok(Request::Operate { session, seq, command }) => {
+                    let (_, is_leader) = self.node.state();
                     if let Err(error) = M::check_size(&command) {
                         self.respond(&request, Response::TooLarge(error));
                     } else if let Some(outcome) =
-                        self.replica.cached_reply(session, seq, &command, self.node.state().1)
+                        self.replica.cached_reply(session, seq, &command, is_leader)
                     {
                         if matches!(outcome, ApplyOutcome::Refused(_)) && self.observer.is_some() {
                             self.observe_refusal(&LogCommand::Operate { session, seq, command });
@@ -358,19 +362,7 @@ impl<M: StateMachine> Driver<M> {
         {
             return self.reject(waiter, ProposeError::Busy);
         }
-        if bug!(self, AckOnAppend)
-            && let (Waiter::Client(key), (_, true)) = (&waiter, self.node.state())
-            && self.proposals.is_empty()
-            && self.node.view().last.index == self.replica.applied()
-        {
-            // Compute the reply that the client would get after the commit, on a copy of the state.
-            let applied = self.replica.applied();
-            let state = self.replica.snapshot();
-            let settings = self.replica.settings().clone();
-            let copy = Replica::<M>::restore(self.config, settings, applied, &state);
-            let outcome = copy.expect("it is a snapshot").apply(applied.next(), &command);
-            self.reply_outcome(*key, &outcome);
-        }
+        bug!(self, AckOnAppend => self.reply_before_commit(&waiter, &command));
         self.proposals.push_back(Proposal { answer: self.node.start_owned(command), waiter });
     }
 

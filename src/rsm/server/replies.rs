@@ -11,6 +11,8 @@ use labrpc::NodeId;
 use std::collections::BTreeMap;
 
 impl<M: StateMachine> Driver<M> {
+    /// Figure 2, leaders, second rule: respond once the entry is applied.
+    ///
     /// Replies to the waiters of all entries up to `index`, which were applied or are covered by a
     /// snapshot. The waiter of the entry at `index` gets `outcome`, if `has_term` accepts the term
     /// of the waiter. The other waiters are abandoned.
