@@ -50,9 +50,9 @@ pub struct BenchArgs {
     /// 1/n^EXPONENT [default: uniform]
     #[arg(long, value_name = "EXPONENT", num_args = 0..=1, default_missing_value = "0.99")]
     zipf: Option<f64>,
-    /// Prefix for all keys. If you use --history, the cluster must not already contain keys with
-    /// this prefix [default: `bench/`, or a new random prefix with --history; in a ring, under
-    /// `lww/`]
+    /// Prefix for the benchmark's keys. A history can be checked only if its keys did not exist
+    /// beforehand, so --history needs an unused prefix and picks a random one by default [default:
+    /// `bench/` for a cluster, `lww/bench/` for a ring]
     #[arg(long)]
     prefix: Option<String>,
     /// Size of each value, in bytes.

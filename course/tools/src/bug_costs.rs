@@ -53,7 +53,7 @@ as their origin, in our simulator, with fewer checks.
 
 #[derive(clap::Args)]
 pub struct BugCostsArgs {
-    /// Grade the bugs of these labs or parts, such as 2,3A [default: all].
+    /// Grade the planted bugs in these labs or parts, such as 2,3A [default: all].
     #[arg(long, value_delimiter = ',', value_name = "LABS")]
     labs: Vec<String>,
     /// Grade only these bugs.

@@ -55,8 +55,9 @@ pub struct CheckHistoryArgs {
     /// Initial value of a single key. Repeat the option to set several keys.
     #[arg(long, value_name = "KEY=VALUE", value_parser = key_and_value)]
     initial_of: Vec<(Key, Value)>,
-    /// Order events by their position in the file or by their `time` field, which is useful if you
-    /// concatenated several logs. By default, both orders must give the same verdict.
+    /// Choose whether events are ordered by their position in the file or by their `time` field.
+    /// Order by time if you concatenated several logs. If you omit this option, both orders must
+    /// give the same verdict.
     #[arg(long, value_parser = ["lines", "time"])]
     order: Option<String>,
     /// Whether every value is a `[key value]` tuple. By default, this is detected from the file.
@@ -72,7 +73,8 @@ pub struct CheckHistoryArgs {
     /// Consistency model to check Elle transactions against. The default is strict-serializable.
     #[arg(long, value_enum, value_name = "LEVEL")]
     consistency: Option<ConsistencyModel>,
-    /// Write an HTML page of the first history that does not pass, or of the last one if all pass.
+    /// Save the first history that does not pass as an HTML page. If they all pass, the last one is
+    /// saved instead.
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
     /// Memory limit for the process, in MiB. The default is 4096, of which a single search may use

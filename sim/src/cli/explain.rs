@@ -14,8 +14,8 @@ pub struct ExplainArgs {
     what: String,
     #[command(flatten)]
     source: SourceArgs,
-    /// Fork the run at most this many times. More forks can detect smaller changes in the
-    /// probability of failure.
+    /// Maximum number of times to fork the run when estimating how likely it is to fail. With more
+    /// forks, the command can detect smaller changes in that probability.
     #[arg(long, default_value_t = 1_500, value_name = "N")]
     forks: usize,
     /// Number of threads to use. This does not affect the result [default: the number of cores].

@@ -35,8 +35,8 @@ const SHRINK_TIME: Duration = Duration::from_secs(5);
 /// The option that selects the long report.
 #[derive(clap::Args)]
 pub(super) struct StyleArgs {
-    /// Extend each failure report with the last events before the failure, in one column per
-    /// server, and with all the parameters chosen by the seed.
+    /// Print longer failure reports. These show the events leading up to the failure, with one
+    /// column per server, and list the random parameters chosen for the run.
     #[arg(long)]
     last_events: bool,
 }

@@ -11,10 +11,10 @@ const MAX_SIGNATURES: usize = 1_000;
 
 #[derive(clap::Args)]
 pub(super) struct KnownArgs {
-    /// Treat failures that match this signature as known, so that they are counted separately and
-    /// do not stop the campaign. Write `CHECK` to match any failure of a check, or `CHECK: TEXT` to
-    /// match only messages that contain TEXT. Use `*` to match any check. Append
-    /// `(with setting NAME)` to match only plans that change that setting.
+    /// Mark a failure as known, so that it is counted separately and does not stop the campaign.
+    /// Give the name of the check that fails, or `*` for any check. To narrow the match, write
+    /// `CHECK: TEXT`, where TEXT is part of the failure message. If the failure occurs only in
+    /// plans that change a particular setting, append `(with setting NAME)`.
     #[arg(long, value_name = "SIGNATURE")]
     known: Vec<String>,
     /// Read --known signatures from this file, one per line. A `#` starts a comment.

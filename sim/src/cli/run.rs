@@ -49,7 +49,8 @@ pub(super) struct CommonArgs {
     /// Execute this many runs in parallel [default: the number of cores].
     #[arg(long)]
     jobs: Option<usize>,
-    /// Repeat each completed run in another process, and compare the digests.
+    /// Check that runs are deterministic by repeating each completed run in another process and
+    /// comparing the two digests.
     #[arg(long)]
     check_determinism: bool,
     /// Check determinism only for the first N seeds of each scenario.
@@ -77,7 +78,8 @@ pub(super) struct CommonArgs {
     /// Do not save failures.
     #[arg(long, conflicts_with = "save_to")]
     no_save: bool,
-    /// Stop after N failures [default: 10, or 1 for `hunt`, with --bug, or if a lab is stuck].
+    /// Stop after N failures. If you omit this option, testing a course lab also stops as soon as
+    /// its code hangs [default: 10, or 1 with `hunt` or --bug].
     #[arg(long, value_name = "N")]
     max_failures: Option<usize>,
     #[command(flatten)]

@@ -15,10 +15,12 @@ use std::time::Duration;
 pub struct ZooArgs {
     /// Bugs to measure. Name a suite to select all its bugs [default: all].
     bugs: Vec<String>,
-    /// Stop each measurement after 20 runs or the first detection, and skip measuring distances.
+    /// Stop each measurement after 20 runs or the first detection, and skip the measurement
+    /// described under --only-distances.
     #[arg(long)]
     quick: bool,
-    /// Measure only the distance between each bug and the point of no return that `explain` finds.
+    /// Measure only how accurately `explain` locates each bug. The result is the number of causal
+    /// steps between the bug's first effect and the event that `explain` points to.
     #[arg(long, conflicts_with_all = ["quick", "out"])]
     only_distances: bool,
     /// Measure only how well `hunt` detects each bug.

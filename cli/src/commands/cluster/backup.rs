@@ -22,8 +22,8 @@ pub struct BackupArgs {
     /// does not need a running cluster.
     #[arg(long)]
     verify: bool,
-    /// Skip unavailable shards, marking the backup as partial if there are any. With --verify,
-    /// accept a partial backup.
+    /// Skip any shards that are unavailable. If a shard is skipped, the backup is marked as
+    /// partial, and you also need this option to check it with --verify.
     #[arg(long)]
     partial: bool,
     #[command(flatten)]

@@ -60,14 +60,17 @@ enum ClusterCommand {
     /// Add a group to the configuration and wait for its shards to arrive.
     ///
     /// Any of the group's nodes that belong to this machine are started first. If the group does
-    /// not exist yet, it is created, provided that the whole cluster runs on this machine. The
-    /// command exits with code 3 if no data moves within --timeout.
+    /// not exist yet, it is created, provided that the whole cluster runs on this machine.
+    ///
+    /// If the shard transfer makes no progress for as long as --timeout, the command exits with
+    /// code 3.
     Join(JoinArgs),
     /// Remove a group from the configuration and wait until its nodes are safe to shut down.
     ///
-    /// The group hands its shards over to the remaining groups, but its nodes are left running. If
-    /// no data moves within --timeout, the command exits with code 3. This does not cancel the
-    /// change, so you can run the command again to keep waiting.
+    /// The group hands its shards over to the remaining groups, but its nodes are left running.
+    ///
+    /// If the shard transfer makes no progress for as long as --timeout, the command exits with
+    /// code 3. This does not cancel the change, so you can run the command again to keep waiting.
     Leave(LeaveArgs),
     /// Move a shard to a group and wait for the move to finish.
     Move(MoveArgs),

@@ -24,8 +24,8 @@ pub struct ProtocolArgs {
     /// secret nor TLS. An existing cluster keeps its ports.
     #[arg(long, value_name = "PORT", num_args = 0..=1)]
     redis: Option<Option<u16>>,
-    /// Like --redis, but for memcached clients, with default ports starting at 11212. Each node's
-    /// discovery port is its memcached port plus 1000.
+    /// Like --redis, but for memcached clients, with default ports starting at 11212. For clients
+    /// that discover nodes automatically, each node also listens on its memcached port plus 1000.
     #[arg(long, value_name = "PORT", num_args = 0..=1)]
     memcached: Option<Option<u16>>,
     /// Redirect Redis clients with MOVED when a key belongs to another group, instead of forwarding

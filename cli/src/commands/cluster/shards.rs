@@ -49,8 +49,8 @@ pub struct JoinArgs {
     /// Number of servers to create for a new group [default: the same as the controller]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=9))]
     replicas: Option<u32>,
-    /// Join even if the group has too little disk space for its shards, or an earlier change is
-    /// stalled.
+    /// Join even if the group has too little disk space for its shards, or if an earlier
+    /// configuration change is stalled.
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -64,7 +64,8 @@ pub struct MoveArgs {
     /// Group number.
     #[arg(value_parser = parse_group)]
     group: GroupId,
-    /// Move the shard even if the group is down or full, or if an earlier change is stalled.
+    /// Move the shard even if the group is down or full, or if an earlier configuration change is
+    /// stalled.
     #[arg(long)]
     force: bool,
     #[command(flatten)]

@@ -53,8 +53,8 @@ pub struct UpArgs {
     /// existing cluster keeps its secret.
     #[arg(long, value_name = "FILE")]
     pub secret_file: Option<PathBuf>,
-    /// Use TLS between nodes and for this command, creating a CA and certificates in DIR/tls. HTTP,
-    /// gRPC, Redis and memcached connections stay unencrypted.
+    /// Use TLS for connections between nodes and from the `shardlab` command. This creates a CA and
+    /// certificates in DIR/tls. HTTP, gRPC, Redis and memcached connections stay unencrypted.
     #[arg(long)]
     tls: bool,
     /// Like --tls, but also use TLS for HTTP, gRPC, Redis and memcached, so every client needs a

@@ -22,8 +22,8 @@ pub enum KvOperation {
         /// Print the value byte for byte with no trailing newline, even on a terminal.
         #[arg(long)]
         raw: bool,
-        /// Allow any server in the group to answer, even though its value may be out of date. The
-        /// value's maximum staleness is printed to standard error.
+        /// Allow any server in the group to answer, even though its value may be out of date. A
+        /// note on standard error tells you how old the value could be.
         #[arg(long)]
         stale: bool,
     },

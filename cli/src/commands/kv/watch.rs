@@ -15,8 +15,8 @@ pub struct WatchArgs {
     /// Watch only keys with this prefix.
     #[arg(default_value = "")]
     prefix: String,
-    /// Resume from a cursor printed by an earlier watch, or pass `0` to start at the first write.
-    /// By default, only new changes are printed.
+    /// Resume from a cursor printed by an earlier watch, or pass `0` to start from the cluster's
+    /// first write. By default, only new changes are printed.
     #[arg(long, value_name = "CURSOR")]
     from: Option<WatchCursor>,
     /// Exit after this many changes.

@@ -29,7 +29,8 @@ pub struct RingScanArgs {
     /// Print at most this many keys.
     #[arg(long, value_name = "N", default_value_t = 1_000)]
     limit: usize,
-    /// Number of each key's home replicas that must reply [default: the ring's R]
+    /// Number of replicas that must reply for each key, not counting fallback nodes [default: the
+    /// ring's read quorum]
     #[arg(long, value_name = "R")]
     r: Option<usize>,
     /// Accept and print percent-encoded keys, as in a URL.
@@ -49,8 +50,10 @@ pub struct RingBackupArgs {
     /// does not need a running ring.
     #[arg(long)]
     pub verify: bool,
-    /// Number of each key's home replicas that must reply. If you lower this, the backup may miss
-    /// writes [default: N - W + 1, or all but W - 1 members with sloppy quorums]
+    /// Number of replicas that must reply for each key, not counting fallback nodes. The default is
+    /// N - W + 1, and a lower number can make the backup miss writes. Because a sloppy quorum can
+    /// store a write on any node, a ring that uses them also needs replies from all but W - 1 of
+    /// its members, unless you set this option.
     #[arg(long, value_name = "R", conflicts_with = "verify")]
     r: Option<usize>,
 }

@@ -19,10 +19,11 @@ struct RingKeyArgs {
     /// Read KEY as percent-encoded, as in a URL.
     #[arg(long)]
     encoded: bool,
-    /// Wait for this many replies to a read [default: the ring's R]
+    /// Wait for this many replies to a read [default: the ring's read quorum]
     #[arg(long, value_name = "R")]
     r: Option<usize>,
-    /// Count only the key's home replicas toward the quorum, even if the ring uses sloppy quorums.
+    /// Count only the nodes that normally store the key toward the quorum, even if the ring uses
+    /// sloppy quorums.
     #[arg(long)]
     strict: bool,
     /// Let other nodes stand in for unreachable replicas, even if the ring uses strict quorums.
@@ -46,11 +47,12 @@ pub struct GetArgs {
 pub struct WriteArgs {
     #[command(flatten)]
     key: RingKeyArgs,
-    /// Wait for this many durable copies [default: the ring's W]
+    /// Wait until this many nodes have stored the write durably [default: the ring's write quorum]
     #[arg(long, value_name = "W")]
     w: Option<usize>,
-    /// Skip the initial read, and replace the values that `ring get --json` returned with this
-    /// context. For a last-writer-wins key, any newer value is replaced too.
+    /// Overwrite only the values that you read earlier, instead of reading the key again. Pass the
+    /// `context` field from the output of `ring get --json`. A last-writer-wins key holds just one
+    /// value, so it is overwritten even if it has changed since your read.
     #[arg(long, conflicts_with = "r")]
     context: Option<String>,
 }

@@ -35,7 +35,7 @@ pub struct JoinArgs {
 
 #[derive(Args)]
 pub struct SpreadArgs {
-    /// Key range to take load off [default: the hottest]
+    /// Key range whose load you want to spread [default: the busiest range]
     #[arg(long, value_parser = clap::value_parser!(u32).range(0..i64::from(RANGES)))]
     range: Option<u32>,
     /// Give the virtual nodes to this node [default: the one with the fewest requests]

@@ -95,8 +95,8 @@ enum RingCommand {
     /// its keys on to the other nodes. The old files are set aside rather than deleted, and the
     /// command refuses to proceed if they may hold the only copy of a write.
     ///
-    /// The command waits until it has seen the node in sync with each of its peers, so it may not
-    /// finish while the ring is under a heavy write load.
+    /// The command waits until the node's data has matched each of its peers at least once. Under a
+    /// heavy write load, the data may change too quickly for that to happen.
     Replace {
         #[command(flatten)]
         node: OneNode,

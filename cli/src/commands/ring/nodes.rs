@@ -43,8 +43,8 @@ pub struct RingUpArgs {
     /// Number of durable copies that a write waits for [default: a majority of N]
     #[arg(long)]
     w: Option<usize>,
-    /// Count only a key's home replicas toward a quorum. By default, other nodes can stand in for
-    /// replicas that are unreachable.
+    /// Count only the nodes that normally store a key toward a quorum. By default, other nodes can
+    /// stand in for replicas that are unreachable.
     #[arg(long)]
     strict: bool,
     /// Give each node this many virtual nodes [default: 128]

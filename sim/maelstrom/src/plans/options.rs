@@ -35,8 +35,8 @@ pub struct RunShape {
     #[arg(long, visible_alias = "time-limit", value_name = "SECONDS", default_value_t = 10)]
     #[arg(value_parser = value_parser!(u64).range(1..=600))]
     pub time: u64,
-    /// Wait this many seconds for `init_ok`, and for an operation to succeed before and after the
-    /// faults [default: 20].
+    /// Number of seconds to wait for a server to reply to `init`. The same timeout applies when the
+    /// test waits for a successful operation before and after injecting faults [default: 20].
     #[arg(long, value_name = "SECONDS", value_parser = value_parser!(u64).range(1..=600))]
     wait: Option<u64>,
     /// Start this many clients. 2n means two for each server [default: 3n].
@@ -45,8 +45,8 @@ pub struct RunShape {
     /// Start about this many operations per second [default: 20 per client].
     #[arg(long, value_name = "N", value_parser = rate)]
     rate: Option<f64>,
-    /// Delay the messages between servers and services by this many milliseconds [default: all
-    /// messages take 0.5 to 2].
+    /// Delay the messages between servers and services by this many milliseconds [default: 0.5 to 2
+    /// ms for all messages].
     #[arg(long, value_name = "MILLIS", value_parser = value_parser!(u64).range(..=5_000))]
     latency: Option<u64>,
     /// Draw each delay from this distribution, whose mean is --latency [default: constant].

@@ -26,7 +26,8 @@ pub struct ReportArgs {
     /// Result files to merge, as written by `run --json` or `hunt --json`.
     #[arg(required_unless_present = "rate_before_fix")]
     files: Vec<PathBuf>,
-    /// Report which runs of these seeds are missing: N for 0 to N-1, or A..B for A to B-1.
+    /// Seeds that the results should cover, so that missing runs can be reported. N means 0 to N-1,
+    /// and A..B means A to B-1.
     #[arg(long)]
     seeds: Option<Seeds>,
     /// Expect runs of these suites and scenarios [default: those in the files].
@@ -47,8 +48,9 @@ pub struct ReportArgs {
     /// passed to trust the fix.
     #[arg(long, value_name = "FILE", requires = "files")]
     before: Vec<PathBuf>,
-    /// Report whether enough seeds have passed to trust a fix, given the failure rate before it,
-    /// such as 3/1000 or 0.003. If you omit FILES, report how many seeds need to pass.
+    /// Failure rate before a fix, such as 3/1000 or 0.003. The report uses this to decide whether
+    /// enough seeds have passed to trust the fix. If you omit FILES, it tells you how many seeds
+    /// need to pass.
     #[arg(long, value_name = "RATE", conflicts_with = "before")]
     rate_before_fix: Option<Rate>,
     /// Allow merging results from different builds, such as the same code on two CPU architectures.
