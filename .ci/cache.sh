@@ -7,7 +7,8 @@ dependency_cache=${XDG_CACHE_HOME:-$HOME/.cache}/shardlab-ci/dependencies.tar
 # Only a clone without a build uses the cache, so that it cannot replace newer files.
 restore_dependencies() {
   if [ -f "$dependency_cache" ] && [ ! -e target/release ] && [ ! -e target/debug ]; then
-    run tar -xf "$dependency_cache"
+    run tar -xf "$dependency_cache" ||
+      run rm -rf "$dependency_cache" target/{release,debug} scripts/api/target
   fi
 }
 
@@ -26,8 +27,12 @@ dependency_files() {
 }
 
 save_dependencies() {
-  mkdir -p "$(dirname "$dependency_cache")"
+  local partial=$dependency_cache.$$
   # Cargo compares modification times, and this format keeps their fractions of a second.
-  dependency_files | tar --format posix -cf "$dependency_cache.$$" -T -
-  mv "$dependency_cache.$$" "$dependency_cache"
+  if mkdir -p "${partial%/*}" && dependency_files | tar --format posix -cf "$partial" -T -; then
+    mv "$partial" "$dependency_cache"
+  else
+    rm -f "$partial"
+    echo "warning: cannot save the compiled dependencies, so the next run builds them again" >&2
+  fi
 }
