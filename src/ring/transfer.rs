@@ -134,7 +134,7 @@ impl RingNode {
         let Some(mut transfer) = self.transfers.remove(&to) else { return };
         if let Some((sent_at, bytes)) = transfer.piece.take() {
             transfer.pace.measure(bytes, self.now.since(sent_at), self.config.retry);
-            transfer.bytes = transfer.bytes + bytes;
+            transfer.bytes += bytes;
             transfer.active_at = self.now;
         }
         if self.send_piece(to, &mut transfer)

@@ -108,10 +108,10 @@ impl AppendableDigest {
             while digit < 4 {
                 digits[digit][Self::BLOCK - 1 - done] = rest as i16;
                 rest = (rest - rest as i16 as i64) >> 16;
-                digit = digit + 1;
+                digit += 1;
             }
             power = Self::reduce(power as u128 * Self::BASE as u128);
-            done = done + 1;
+            done += 1;
         }
         (digits, power)
     };
@@ -167,10 +167,10 @@ fn dot_products(block: &[u8], digits: &[[i16; AppendableDigest::BLOCK]; 4]) -> [
     let [mut a, mut b, mut c, mut d] = [0; 4];
     for at in 0..block.len().min(AppendableDigest::BLOCK) {
         let term = |digit: usize| (i32::from(block[at]) + 1) * i32::from(digits[digit][at]);
-        a = a + term(0);
-        b = b + term(1);
-        c = c + term(2);
-        d = d + term(3);
+        a += term(0);
+        b += term(1);
+        c += term(2);
+        d += term(3);
     }
     [a, b, c, d]
 }

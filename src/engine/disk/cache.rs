@@ -27,7 +27,7 @@ impl NodeCache {
             return None;
         };
         *is_used = true;
-        self.stats.hits = self.stats.hits + 1;
+        self.stats.hits += 1;
         Some(node.clone())
     }
 

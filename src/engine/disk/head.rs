@@ -111,8 +111,8 @@ impl<'a> OldPieces<'a> {
         }
         let (mut at, mut run) = found.map(|(at, nth)| (at, nth..nth + 1))?;
         while at >= size && run.start > 0 && self.take(run.start - 1, &bytes[at - size..]) {
-            at = at - size;
-            run.start = run.start - 1;
+            at -= size;
+            run.start -= 1;
         }
         while self.take(run.end, &bytes[at + run.len() * size..]) {
             run.end += 1;

@@ -166,8 +166,8 @@ impl Cursor {
         while end < leaf.count().min(first + self.step) && size < SCAN_BYTES {
             let place = leaf.entry(end).1.place();
             places.extend_from_slice(place);
-            end = end + 1;
-            size = size + size_at(place);
+            end += 1;
+            size += size_at(place);
         }
         if end < leaf.count() {
             self.rest = Some(Bound::Included(Bytes::copy_from_slice(leaf.entry(end).0)));

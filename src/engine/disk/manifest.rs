@@ -69,7 +69,7 @@ impl Manifest {
         let mut depth = 0_u8;
         while depth == 0 || bytes.len() > MAX_PLACE {
             bytes = out.append(&bytes)?;
-            depth = depth + 1;
+            depth += 1;
             self.own_places.extend_from_slice(&bytes);
         }
         self.usage.add(&self.own_places);

@@ -80,7 +80,7 @@ impl Kv {
             edit(slot);
             slot.revision = revision;
             if kind != KindRef::Touch {
-                slot.version = slot.version + 1;
+                slot.version += 1;
                 slot.value_revision = revision;
             }
         });
