@@ -279,6 +279,7 @@ fn a_fix_is_judged_by_the_failures_before_it() {
 #[test]
 fn the_seeds_that_a_fix_needs_are_known_in_advance() {
     let asked = shardlab(&["report", "--rate-before-fix", "0.01"]);
+    assert_eq!(shardlab(&["report", "--rate-before-fix", "1 %"]).out, asked.out);
     assert_prints(
         &asked,
         0,

@@ -179,7 +179,6 @@ fn the_commands_in_the_guide_for_operators_succeed() {
         ("monday.backup --endpoint", "monday.backup --force --endpoint"),
         ("--dir rescued", "--dir rescued --groups 1 --replicas 1"),
         // Short measurements are enough here.
-        (" --for 10s", ""),
         ("shardlab bench ", "shardlab bench --warm-up 0s --for 1s --timeout 60s "),
     ];
     for script in shell_scripts(&read_page("docs/how-to/operate-a-cluster.md")) {

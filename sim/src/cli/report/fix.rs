@@ -36,16 +36,17 @@ impl FromStr for Rate {
             Some((failed, runs)) => {
                 number(failed).zip(number(runs)).map(|(failed, runs)| Rate::Counted(failed, runs))
             }
-            None => text.trim().parse::<f64>().ok().map(Rate::Known),
+            None => match text.trim().strip_suffix('%') {
+                Some(percent) => percent.trim().parse().ok().map(|it: f64| Rate::Known(it / 100.0)),
+                None => text.trim().parse().ok().map(Rate::Known),
+            },
         };
         match rate {
             Some(Rate::Counted(failed, runs)) if 1 <= failed && failed <= runs.min(MOST) => {
                 Ok(Rate::Counted(failed, runs))
             }
             Some(Rate::Known(p)) if (1e-15..1.0).contains(&p) => Ok(Rate::Known(p)),
-            _ => Err(format!(
-                "`{text}` is not a failure rate; write 3/1000, or a probability such as 0.003"
-            )),
+            _ => Err(format!("`{text}` is not a failure rate; write 3/1000, 0.3% or 0.003")),
         }
     }
 }

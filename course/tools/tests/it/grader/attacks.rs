@@ -1,4 +1,4 @@
-//! Submissions that attack the grader. `docs/reference/grader.md` lists what stops each.
+//! Submissions that attack the grader. `docs/reference/grader.md` describes the defences.
 
 use super::*;
 use course::grader::GradeFormat;
