@@ -84,9 +84,9 @@ pub(super) struct CommonArgs {
     max_failures: Option<usize>,
     #[command(flatten)]
     known: KnownArgs,
-    /// Treat a run as hung once it has been computing or blocked for this many seconds. In the
-    /// course labs, a task must also yield within a twentieth of this time or 3 seconds, whichever
-    /// is longer.
+    /// Treat a run as hung once it has been busy or blocked for this many seconds. The course labs
+    /// also report a hang if a single task runs without yielding for 5% of this time (but at least
+    /// 3 seconds).
     #[arg(long, default_value_t = 60, value_name = "SECONDS")]
     hang_after: u64,
     #[command(flatten)]

@@ -13,8 +13,9 @@ use timeline::{Timeline, export, lines};
 
 #[derive(clap::Args)]
 pub struct ViewArgs {
-    /// Scenario, plan or failure directory to show. You can also pass event files to merge, written
-    /// by `node start --events`, `replay --trace=json` or another system.
+    /// Scenario, plan or failure directory to show. You can also pass event files, which are merged
+    /// into one timeline. They can come from `node start --events`, `replay --trace=json` or
+    /// another system.
     #[arg(required = true)]
     what: Vec<String>,
     #[command(flatten)]
