@@ -104,9 +104,9 @@ impl Encoder {
         rows: impl FnOnce(TableId, Bytes) -> I,
     ) -> (Bytes, bool) {
         let end = offset.saturating_add(length);
-        let mut chunk = Vec::new();
         // Only a later chunk is likely to be full.
-        chunk.reserve(length.min(offset.saturating_mul(2)).min(MARK_DISTANCE) as usize);
+        let mut chunk =
+            Vec::with_capacity(length.min(offset.saturating_mul(2)).min(MARK_DISTANCE) as usize);
         let mut copy = |at: u64, bytes: &[u8]| {
             let within = |position: u64| position.saturating_sub(at).min(bytes.len() as u64);
             chunk.extend_from_slice(&bytes[within(offset) as usize..within(end) as usize]);

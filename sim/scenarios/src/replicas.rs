@@ -62,7 +62,7 @@ fn kv_swarm(builder: &mut PlanBuilder) -> Plan {
 fn ring_swarm(builder: &mut PlanBuilder) -> Plan {
     let rewrite_bytes = *builder.rng.pick(&[500, 2_000]);
     let servers = *builder.rng.pick(&[3, 3, 4]);
-    let mut plan = ring_plan(builder, servers, RingKnobs { rewrite_bytes, ..RingKnobs::default() });
+    let plan = ring_plan(builder, servers, RingKnobs { rewrite_bytes, ..RingKnobs::default() });
     builder.spec.set(settings::RING_ENGINES.name, *builder.rng.pick(&[0, 1, 1, 2]));
     let buffer_bytes = size_between(&mut builder.rng, 2_000, 16_000);
     builder.spec.set(settings::RING_BUFFER_BYTES.name, buffer_bytes);

@@ -8,8 +8,8 @@
 
 use super::user_program::UserProgram;
 use super::{
-    Booted, BugInfo, Capabilities, LogStep, MessageClass, MessageSummary, PeerSetup, Recovered,
-    RunChecker, ServiceObserver, SystemOptions, SystemUnderTest, Wording,
+    Booted, BugInfo, LogStep, MessageClass, MessageSummary, PeerSetup, Recovered, RunChecker,
+    ServiceObserver, SystemOptions, SystemUnderTest, Wording,
 };
 use crate::checks::CheckInfo;
 use crate::plan::Plan;
