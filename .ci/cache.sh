@@ -15,14 +15,14 @@ restore_dependencies() {
 # Prints the files that Cargo has built from registry packages. The name of each contains the same
 # hash as the name of its fingerprint, `PACKAGE-HASH`.
 dependency_files() {
-  local fingerprints
-  awk -F '"' '/^name = / { name = $2 } /^source = "registry/ { print name "-[0-9a-f]{16}" }' \
-    Cargo.lock scripts/api/Cargo.lock > "$work/packages"
+  local packages fingerprints hashes
+  packages=$(awk -F '"' '/^name = / { name = $2 } /^source = "registry/ { print name "-[0-9a-f]{16}" }' \
+    Cargo.lock scripts/api/Cargo.lock)
   for fingerprints in {,scripts/api/}target/*/.fingerprint; do
     [ -d "$fingerprints" ] || continue
-    find "$fingerprints" -maxdepth 1 -printf '%f\n' | grep -xEf "$work/packages" |
-      sed 's/.*-//' > "$work/hashes"
-    find "${fingerprints%/*}"/{.fingerprint,build,deps} -maxdepth 1 | grep -Ff "$work/hashes"
+    hashes=$(find "$fingerprints" -maxdepth 1 -printf '%f\n' | grep -xE "$packages" |
+      sed 's/.*-//') || continue
+    find "${fingerprints%/*}"/{.fingerprint,build,deps} -maxdepth 1 | grep -F "$hashes"
   done
 }
 

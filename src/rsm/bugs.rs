@@ -55,7 +55,8 @@ bugs! { ($) rsm OF_REQUESTS
     }
     // In the log, a retry with a new number looks like another operation. Only the history of the
     // clients reveals the bug.
-    /// A client retries with a new sequence number (thesis 6.3: the number belongs to the operation).
+    /// A client retries with a new sequence number (thesis 6.3: the number belongs to the
+    /// operation).
     RetryNewSeq = "retry-new-seq" {
         layer: Service,
         difficulty: Easy,

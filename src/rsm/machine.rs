@@ -164,7 +164,8 @@ pub trait StateMachine: Debug + Send + Sized + 'static {
     }
 
     /// A small command without an effect, for the same session table as `command`. A clerk sends it
-    /// under the sequence number of a refused command, so that no late copy of that one is executed.
+    /// under the sequence number of a refused command, so that no late copy of that one is
+    /// executed.
     #[doc(hidden)]
     fn cancellation(_command: &Self::Command) -> Option<Self::Command> {
         None

@@ -158,8 +158,9 @@ impl<M: StateMachine> Replica<M> {
         })
     }
 
-    /// Duplicate detection (§8, thesis 6.3): executes a client's command only if its sequence number
-    /// is new. A retry gets the reply that the session table has kept from the first execution.
+    /// Duplicate detection (§8, thesis 6.3): executes a client's command only if its sequence
+    /// number is new. A retry gets the reply that the session table has kept from the first
+    /// execution.
     fn apply_once(
         &mut self,
         index: Index,

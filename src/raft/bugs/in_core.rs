@@ -10,37 +10,37 @@ use labrpc::NodeId;
 use std::collections::BTreeMap;
 
 /// `VoteIndexBeforeTerm`: the longer log wins, even if it ends in an older term.
-pub(in crate::raft) fn compare_index_first(candidate: EntryId, own: EntryId) -> bool {
+pub(crate) fn compare_index_first(candidate: EntryId, own: EntryId) -> bool {
     (candidate.index, candidate.term) >= (own.index, own.term)
 }
 
 /// `VoteRejectsIfEitherGreater`: a shorter log loses, even if it ends in a later term.
-pub(in crate::raft) fn compare_separately(candidate: EntryId, own: EntryId) -> bool {
+pub(crate) fn compare_separately(candidate: EntryId, own: EntryId) -> bool {
     candidate.term >= own.term && candidate.index >= own.index
 }
 
 /// `ElectionQuorumEven`: exactly half of the votes is enough.
-pub(in crate::raft) fn has_half_of_the_votes(raft: &Raft) -> bool {
+pub(crate) fn has_half_of_the_votes(raft: &Raft) -> bool {
     let votes = raft.quorum().count(|node| raft.candidate.votes_received.contains(&node));
     2 * votes >= raft.membership().voters.len()
 }
 
 /// `LeaderStateNotReset`: carries `matchIndex` over from the last time this server was leader.
-pub(in crate::raft) fn keep_old_match_indexes(raft: &mut Raft, fresh: BTreeMap<NodeId, Progress>) {
+pub(crate) fn keep_old_match_indexes(raft: &mut Raft, fresh: BTreeMap<NodeId, Progress>) {
     for (peer, old) in std::mem::replace(&mut raft.leader.progress, fresh) {
         raft.on_accepted(peer, old.match_index);
     }
 }
 
 /// `MatchGuessOnElection`: acts as if every follower had acknowledged the whole log.
-pub(in crate::raft) fn assume_logs_match(raft: &mut Raft, last: Index) {
+pub(crate) fn assume_logs_match(raft: &mut Raft, last: Index) {
     for peer in raft.peers() {
         raft.on_accepted(peer, last);
     }
 }
 
 /// `BacktrackStuck`: if the terms conflict, reports the end of the log instead of the conflict.
-pub(in crate::raft) fn report_last_index(rejection: AppendOutcome, last: Index) -> AppendOutcome {
+pub(crate) fn report_last_index(rejection: AppendOutcome, last: Index) -> AppendOutcome {
     match rejection {
         AppendOutcome::Rejected { conflict_term: Some(_), .. } => {
             AppendOutcome::Rejected { prev: last, conflict: last, conflict_term: None }
@@ -50,28 +50,28 @@ pub(in crate::raft) fn report_last_index(rejection: AppendOutcome, last: Index) 
 }
 
 /// `SnapshotBeforeTerm`: a write that contains a snapshot leaves the new term for the next write.
-pub(in crate::raft) fn delay_term(writes: &Writes, current: HardState) -> HardState {
+pub(crate) fn delay_term(writes: &Writes, current: HardState) -> HardState {
     if writes.snapshot.is_some() { writes.hard_state } else { current }
 }
 
 /// `OlderLocalSnapshotWins`: stores an outdated snapshot under the id of the installed one.
-pub(in crate::raft) fn accept_older_snapshot(raft: &Raft, index: Index) -> Option<EntryId> {
+pub(crate) fn accept_older_snapshot(raft: &Raft, index: Index) -> Option<EntryId> {
     let installed = raft.persistent.snapshot.last;
     if index > installed.index { raft.persistent.log.id_at(index) } else { Some(installed) }
 }
 
 /// `MembershipNotInSnapshot`: a new snapshot reuses the membership of the previous one.
-pub(in crate::raft) fn previous_membership(raft: &Raft) -> Membership {
+pub(crate) fn previous_membership(raft: &Raft) -> Membership {
     raft.persistent.snapshot.membership.clone()
 }
 
 /// `InstallKeepsMembership`: ignores the membership in the leader's snapshot.
-pub(in crate::raft) fn keep_own_membership(raft: &Raft, meta: SnapshotMeta) -> SnapshotMeta {
+pub(crate) fn keep_own_membership(raft: &Raft, meta: SnapshotMeta) -> SnapshotMeta {
     SnapshotMeta { membership: raft.membership().clone(), ..meta }
 }
 
 /// `FollowerIndexUnconfirmed`: a leader answers without confirming that it is still the leader.
-pub(in crate::raft) fn grant_unconfirmed(raft: &mut Raft, follower: ReadOrigin) {
+pub(crate) fn grant_unconfirmed(raft: &mut Raft, follower: ReadOrigin) {
     if raft.volatile.role == Role::Leader {
         raft.grant_read(follower, raft.volatile.commit_index);
     }

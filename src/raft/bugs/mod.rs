@@ -5,7 +5,7 @@
 //! wrong code does not fit on that line, it is in `in_core.rs` or `in_driver.rs`.
 
 mod in_core;
-mod in_driver;
+pub(super) mod in_driver;
 mod membership;
 
 pub(super) use in_core::{
@@ -13,7 +13,6 @@ pub(super) use in_core::{
     grant_unconfirmed, has_half_of_the_votes, keep_old_match_indexes, keep_own_membership,
     previous_membership, report_last_index,
 };
-pub(super) use in_driver::{let_snapshot_overtake, log_first};
 
 use labrpc::persister::PersisterBug;
 use membership::with_membership_bugs;

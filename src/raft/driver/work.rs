@@ -2,7 +2,8 @@
 
 use super::node::Delivery;
 use super::{DiskState, Driver, Written};
-use crate::raft::bugs::{self, bug};
+use crate::raft::bugs::bug;
+use crate::raft::bugs::in_driver::{let_snapshot_overtake, log_first};
 use crate::raft::message::{InstallSnapshot, Message};
 use crate::raft::ready::{Apply, Outgoing, ProposeError, Ready, Write};
 use crate::raft::storage;
@@ -121,7 +122,7 @@ impl Driver {
                     }
                 };
                 deliveries.push_back(delivery);
-                bug!(self, ApplyRacesInstall => bugs::let_snapshot_overtake(deliveries));
+                bug!(self, ApplyRacesInstall => let_snapshot_overtake(deliveries));
             }
         });
     }
@@ -156,7 +157,7 @@ impl Driver {
         log: Records,
         rewrites: bool,
     ) -> BoxFuture<'static, Written> {
-        bug!(self, SnapLogNotAtomic => return bugs::log_first(persister, steps, log, rewrites));
+        bug!(self, SnapLogNotAtomic => return log_first(persister, steps, log, rewrites));
         Box::pin(store(persister, steps, log, rewrites))
     }
 

@@ -2,8 +2,8 @@
 //!
 //! A refusal does not prove that the command has no effect: an earlier try may already be in the
 //! log, and a delayed duplicate may arrive after space has been freed. The clerk therefore sends a
-//! cancellation under the same sequence number. Whichever reaches the log first is executed, and the
-//! reply says which one it was.
+//! cancellation under the same sequence number. Whichever reaches the log first is executed, and
+//! the reply says which one it was.
 //!
 //! Cancellations take up space too, so for a while the clerk asks before it sends more data.
 

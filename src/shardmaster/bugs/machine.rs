@@ -19,7 +19,7 @@ pub(crate) fn assign_in_hash_order(config: &ShardConfig) -> Vec<Option<GroupId>>
 
 impl ConfigDelta {
     /// `HistoryAliasing`: makes the same changes to the previous configuration.
-    pub(in crate::shardmaster) fn leak_into(&self, previous: Option<&mut ConfigDelta>) {
+    pub(crate) fn leak_into(&self, previous: Option<&mut ConfigDelta>) {
         if let Some(previous) = previous {
             previous.groups.extend_from_slice(&self.groups);
             previous.shards.extend_from_slice(&self.shards);

@@ -2,7 +2,7 @@
 //! versions of a library. Signatures group failures, and name those that are known.
 
 use super::Violation;
-use crate::compat::moved_files::with_earlier_paths;
+use super::moved_files::with_earlier_paths;
 use std::fmt;
 
 /// In place of a check, this matches all checks.

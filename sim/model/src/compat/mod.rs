@@ -10,7 +10,6 @@ mod adapter;
 mod items;
 pub mod kv;
 mod members;
-pub(crate) mod moved_files;
 mod option_methods;
 mod plan_lines;
 pub(crate) mod plan_meaning;
