@@ -100,7 +100,8 @@ def resolve(page: Path, link: str) -> Path:
 
 
 def linked_pages(page: Path, text: str) -> list[Path]:
-    targets = [resolve(page, link[2]) for link in LINK.finditer(text)]
+    """The pages that the text links to as a whole, rather than to one of their sections."""
+    targets = [resolve(page, link[2]) for link in LINK.finditer(text) if not link[3]]
     return [target for target in targets if target.suffix == ".md"]
 
 
