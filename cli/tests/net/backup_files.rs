@@ -17,7 +17,7 @@ const FILES_AND_PIPES: &str = r#"
     save - | shardlab $store restore - --force $running | grep '^restored 1 key'
     shardlab $store restore <(cat link) --force $running
     if head -c -9 link | shardlab $store restore - --force $running 2> said; then false; fi
-    grep '`/dev/stdin` is damaged' said
+    grep '`/dev/stdin` is corrupt' said
     if save volume 2> said; then false; fi; grep 'Is a directory' said
     test "$(ls -A volume spool | xargs)" = 'spool: volume: latest'
 "#;
