@@ -34,6 +34,25 @@ impl Setting {
     }
 }
 
+/// The values of [`FILE_SYSTEM`] that give a simulated disk real directories.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum FileSystem {
+    /// Changes to names and sizes go through one journal, of which a power failure keeps a prefix.
+    /// A sync commits the journal up to the last change to its own file or directory.
+    Ext4 = 1,
+    /// A name is durable only after a sync of its directory, and unrelated changes survive a power
+    /// failure independently.
+    Posix = 2,
+}
+
+impl FileSystem {
+    /// The file system of a run, or `None` if each disk is one flat directory.
+    pub fn of(tuning: &Tuning) -> Option<FileSystem> {
+        let value = FILE_SYSTEM.get(tuning)?;
+        [FileSystem::Ext4, FileSystem::Posix].into_iter().find(|it| *it as u64 == value)
+    }
+}
+
 /// Declares a constant for each row, and the list of all.
 macro_rules! settings {
     ($($constant:ident = $name:literal, $range:expr, $about:literal;)+) => {
@@ -147,4 +166,6 @@ settings! {
         "1: `corrupt` also damages the engine of a server that is running";
     FAILED_SYNC_KEEPS_CACHE = "failed_sync_keeps_cache", 0..=1,
         "1: after a failed sync, reads still return the data that the disk has lost, as on Linux";
+    FILE_SYSTEM = "file_system", 0..=2,
+        "0: one flat directory; 1: directories as on ext4; 2: with only the guarantees of POSIX";
 }

@@ -5,11 +5,21 @@
 //! failure independently, so a later one may survive without an earlier one, and a write may
 //! survive in part.
 //!
+//! By default the disk has one flat directory. With the setting `file_system`, [`Directories`]
+//! decides instead which names are durable, and which changes can survive without others.
+//!
 //! A simulated disk is only a data structure, without a notion of time, nodes or tasks.
 
+#[path = "disk_view.rs"]
+mod view;
+
+pub use view::DiskView;
+
+use super::directories::{Directories, is_directory};
+use super::file_names::{FileNames, Name, NameChange};
 use super::hash_rng::HashRng;
 use crate::disk_op::DiskError;
-use crate::persister::Directory;
+use crate::settings::FileSystem;
 use bytes::Bytes;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
@@ -18,37 +28,10 @@ use std::sync::Arc;
 
 /// Unit in which a write is torn.
 const SECTOR: u64 = 512;
+/// Unit in which a file system allocates space.
+const BLOCK: u64 = 4096;
 /// A write that tears early keeps fewer bytes.
 const EARLY_TEAR: u64 = 48;
-
-type Name = Arc<str>;
-
-/// The names of a directory with their inodes, in order. A disk has few files, and most names
-/// differ in length, so a linear search is the fastest.
-#[derive(Clone, Default)]
-struct FileNames(Vec<(Name, u32)>);
-
-impl FileNames {
-    #[inline(always)]
-    fn get(&self, file: &str) -> Option<&u32> {
-        self.0.iter().find(|(name, _)| **name == *file).map(|(_, inode)| inode)
-    }
-
-    fn insert(&mut self, file: Name, inode: u32) {
-        match self.0.binary_search_by(|(name, _)| name.cmp(&file)) {
-            Ok(at) => self.0[at].1 = inode,
-            Err(at) => self.0.insert(at, (file, inode)),
-        }
-    }
-
-    fn remove(&mut self, file: &str) {
-        self.0.retain(|(name, _)| **name != *file);
-    }
-
-    fn values(&self) -> impl Iterator<Item = &u32> {
-        self.0.iter().map(|(_, inode)| inode)
-    }
-}
 
 /// A change to a file that is not durable yet.
 #[derive(Clone, Debug)]
@@ -96,32 +79,6 @@ fn resize(content: &mut Vec<u8>, len: usize) {
     content[..old.len()].copy_from_slice(&old);
 }
 
-/// A change to the directory that is not durable yet.
-#[derive(Clone, Debug)]
-enum NameChange {
-    Create { name: Name, inode: u32 },
-    Rename { from: Name, to: Name, inode: u32 },
-    Remove { name: Name },
-}
-
-impl NameChange {
-    fn apply(&self, names: &mut FileNames) {
-        match self {
-            NameChange::Create { name, inode } => {
-                names.insert(name.clone(), *inode);
-            }
-            NameChange::Rename { from, to, inode } => {
-                // The creation of `from` may have been lost, so the change refers to the inode.
-                names.remove(from);
-                names.insert(to.clone(), *inode);
-            }
-            NameChange::Remove { name } => {
-                names.remove(name);
-            }
-        }
-    }
-}
-
 #[derive(Default)]
 struct Inode {
     /// Shared with observers while they read it.
@@ -131,6 +88,9 @@ struct Inode {
     pending: VecDeque<Patch>,
     /// File length including the pending changes.
     len: u64,
+    /// The length of the hole at the end of the file, which a truncation added and no write has
+    /// reached. Only a disk with directories tracks it.
+    hole: u64,
     /// The number of patches removed from `pending` so far. A sync identifies the patches that it
     /// covers by this number.
     settled: u64,
@@ -142,6 +102,23 @@ impl Inode {
     fn is_readable(&self, bytes: Range<u64>) -> bool {
         let start = |at: &u64| at / SECTOR * SECTOR;
         !self.unreadable.iter().map(start).any(|at| at < bytes.end && bytes.start < at + SECTOR)
+    }
+
+    /// Updates `hole` for a patch that is about to be added. Returns whether the patch changes the
+    /// file's metadata, as opposed to overwriting data in place.
+    fn allocate(&mut self, patch: &Patch) -> bool {
+        let written = self.len.saturating_sub(self.hole);
+        match patch {
+            Patch::Write { offset, bytes } => {
+                let end = offset + bytes.len() as u64;
+                self.hole = self.len.saturating_sub(written.max(end));
+                end > self.len.min(written.next_multiple_of(BLOCK))
+            }
+            Patch::Truncate { len } => {
+                self.hole = len.saturating_sub(written);
+                true
+            }
+        }
     }
 
     fn patch(&mut self, patch: Patch) {
@@ -207,6 +184,8 @@ impl Inode {
 pub(crate) struct SyncPoint {
     inode: u32,
     up_to: u64,
+    /// See [`Directories::next_number`].
+    issued_at: u64,
 }
 
 /// The version of a disk's content to read.
@@ -227,7 +206,9 @@ pub(crate) struct Image(BTreeMap<Name, Arc<Vec<u8>>>);
 pub(crate) struct SimDisk {
     current: FileNames,
     durable: FileNames,
+    /// Always empty if the disk has `directories`, which track their own changes.
     pending: Vec<NameChange>,
+    directories: Option<Box<Directories>>,
     inodes: BTreeMap<u32, Inode>,
     next_inode: u32,
     /// See [`crate::settings::WRITES_TEAR_EARLY`].
@@ -235,6 +216,13 @@ pub(crate) struct SimDisk {
 }
 
 impl SimDisk {
+    /// Gives the disk real directories, unless `model` is `None`.
+    pub fn use_file_system(&mut self, model: Option<FileSystem>) {
+        let Some(model) = model else { return };
+        self.sync_dir();
+        self.directories = Some(Box::new(Directories::new(model, &self.durable)));
+    }
+
     #[inline(always)]
     fn inode(&self, file: &str) -> Result<(u32, &Inode), DiskError> {
         let id = *self.current.get(file).ok_or_else(|| DiskError::NotFound(file.to_string()))?;
@@ -246,19 +234,46 @@ impl SimDisk {
         Ok(self.inodes.get_mut(id).expect("every name has a file"))
     }
 
-    fn open(&mut self, file: &str) -> &mut Inode {
-        let id = match self.current.get(file) {
-            Some(id) => *id,
-            None => {
-                self.next_inode += 1;
-                let (name, inode) = (Name::from(file), self.next_inode);
-                self.inodes.insert(inode, Inode::default());
-                self.current.insert(name.clone(), inode);
-                self.pending.push(NameChange::Create { name, inode });
-                inode
-            }
+    fn open(&mut self, file: &str) -> u32 {
+        if let Some(id) = self.current.get(file) {
+            return *id;
+        }
+        self.next_inode += 1;
+        let inode = self.next_inode;
+        self.inodes.insert(inode, Inode::default());
+        self.change_name(inode, NameChange::Create { name: Name::from(file), inode });
+        inode
+    }
+
+    fn change_name(&mut self, inode: u32, change: NameChange) {
+        let Some(directories) = &mut self.directories else {
+            change.apply(&mut self.current);
+            return self.pending.push(change);
         };
-        self.inodes.get_mut(&id).expect("every name has a file")
+        let (from, to) = match &change {
+            NameChange::Create { name, .. } => (None, Some(&**name)),
+            NameChange::Rename { from, to, .. } => (Some(&**from), Some(&**to)),
+            NameChange::Remove { name } => (Some(&**name), None),
+        };
+        directories.relink(&self.current, inode, from, to);
+        change.apply(&mut self.current);
+        if let Some((from, to)) = from.zip(to)
+            && is_directory(from)
+        {
+            self.current.move_children(from, to);
+        }
+    }
+
+    /// Adds the patch that `make` returns for the file's present length.
+    fn change_content(&mut self, id: u32, make: impl FnOnce(u64) -> Patch) {
+        let inode = self.inodes.get_mut(&id).expect("every name has a file");
+        let patch = make(inode.len);
+        if let Some(directories) = &mut self.directories
+            && inode.allocate(&patch)
+        {
+            directories.resize(id, inode.settled + inode.pending.len() as u64);
+        }
+        inode.patch(patch);
     }
 
     /// The total size of all files in bytes, including pending changes.
@@ -311,46 +326,66 @@ impl SimDisk {
     }
 
     pub fn append(&mut self, file: &str, bytes: Bytes) {
-        let inode = self.open(file);
-        let offset = inode.len;
-        inode.patch(Patch::Write { offset, bytes });
+        let id = self.open(file);
+        self.change_content(id, |offset| Patch::Write { offset, bytes });
     }
 
     pub fn write_at(&mut self, file: &str, offset: u64, bytes: Bytes) {
-        self.open(file).patch(Patch::Write { offset, bytes });
+        let id = self.open(file);
+        self.change_content(id, |_| Patch::Write { offset, bytes });
     }
 
     pub fn truncate(&mut self, file: &str, len: u64) -> Result<(), DiskError> {
-        self.inode_mut(file)?.patch(Patch::Truncate { len });
+        let (id, _) = self.inode(file)?;
+        self.change_content(id, |_| Patch::Truncate { len });
         Ok(())
     }
 
     pub fn rename(&mut self, from: &str, to: &str) -> Result<(), DiskError> {
         let (inode, _) = self.inode(from)?;
         let change = NameChange::Rename { from: Name::from(from), to: Name::from(to), inode };
-        change.apply(&mut self.current);
-        self.pending.push(change);
+        self.change_name(inode, change);
         Ok(())
     }
 
     pub fn remove(&mut self, file: &str) -> Result<(), DiskError> {
-        self.inode(file)?;
-        let change = NameChange::Remove { name: Name::from(file) };
-        change.apply(&mut self.current);
-        self.pending.push(change);
+        let (inode, _) = self.inode(file)?;
+        self.change_name(inode, NameChange::Remove { name: Name::from(file) });
         Ok(())
     }
 
     /// The changes that a sync of this file covers if it is issued now.
     pub fn sync_point(&self, file: &str) -> Result<SyncPoint, DiskError> {
         let (id, inode) = self.inode(file)?;
-        Ok(SyncPoint { inode: id, up_to: inode.settled + inode.pending.len() as u64 })
+        let issued_at = self.directories.as_ref().map_or(0, |it| it.next_number());
+        Ok(SyncPoint { inode: id, up_to: inode.settled + inode.pending.len() as u64, issued_at })
     }
 
-    /// Completes a sync. The covered changes become durable on success and are lost on failure.
+    /// Like [`SimDisk::sync_point`], but also accepts a directory that was never created, such as
+    /// the root.
+    pub fn begin_sync(&mut self, path: &str) -> Result<SyncPoint, DiskError> {
+        if let Some(directories) = &mut self.directories
+            && is_directory(path)
+            && self.current.get(path).is_none()
+        {
+            let inode = directories.directory(&self.current, path);
+            return Ok(SyncPoint { inode, up_to: 0, issued_at: directories.next_number() });
+        }
+        self.sync_point(path)
+    }
+
+    /// Completes a sync. The covered changes become durable on success. On failure the covered
+    /// writes are lost, and changes to names stay pending.
     pub fn sync(&mut self, point: SyncPoint, success: bool) {
         if let Some(inode) = self.inodes.get_mut(&point.inode) {
             inode.settle(point.up_to, success);
+        }
+        if let Some(directories) = &mut self.directories
+            && success
+            && directories.sync(point.inode, point.issued_at)
+        {
+            self.durable = directories.durable_names();
+            self.forget_nameless();
         }
     }
 
@@ -362,7 +397,12 @@ impl SimDisk {
         }
     }
 
+    /// Makes the names in all directories durable.
     pub fn sync_dir(&mut self) {
+        if let Some(directories) = &mut self.directories {
+            directories.sync_all();
+            self.durable = directories.durable_names();
+        }
         for change in self.pending.drain(..) {
             change.apply(&mut self.durable);
         }
@@ -370,6 +410,10 @@ impl SimDisk {
     }
 
     fn forget_nameless(&mut self) {
+        if let Some(directories) = &self.directories {
+            let in_use = directories.inodes_in_use();
+            return self.inodes.retain(|id, _| in_use.contains(id));
+        }
         let (current, durable) = (&self.current, &self.durable);
         self.inodes
             .retain(|id, _| current.values().chain(durable.values()).any(|named| named == id));
@@ -378,11 +422,23 @@ impl SimDisk {
     /// Whether a power failure that keeps no pending change would lose anything.
     pub fn has_unsynced_changes(&self) -> bool {
         let is_unsynced = |inode: &Inode| !inode.pending.is_empty() || inode.cached.is_some();
-        !self.pending.is_empty() || self.inodes.values().any(is_unsynced)
+        !self.pending.is_empty()
+            || self.directories.as_ref().is_some_and(|it| it.has_pending_changes())
+            || self.inodes.values().any(is_unsynced)
     }
 
-    /// Simulates a power failure. Each pending change is kept, torn or lost independently.
+    /// Simulates a power failure. Each pending change is kept, torn or lost independently,
+    /// unless the file system orders it after another one.
     pub fn fail_power(&mut self, keep: u32, tear: u32, mut next_rng: impl FnMut() -> HashRng) {
+        let has_journal = self.directories.as_ref().is_some_and(|it| it.has_journal());
+        if let Some(directories) = &mut self.directories {
+            for (id, lost) in directories.fail_power(keep, next_rng()) {
+                // Later writes may lie in blocks that the file has lost along with this patch.
+                let Some(inode) = self.inodes.get_mut(&id) else { continue };
+                inode.pending.truncate(lost.saturating_sub(inode.settled) as usize);
+            }
+            self.durable = directories.durable_names();
+        }
         for change in std::mem::take(&mut self.pending) {
             if next_rng().chance(keep) {
                 change.apply(&mut self.durable);
@@ -392,7 +448,8 @@ impl SimDisk {
             for patch in std::mem::take(&mut inode.pending) {
                 inode.settled += 1;
                 let mut rng = next_rng();
-                if rng.chance(keep) {
+                let is_committed = has_journal && matches!(patch, Patch::Truncate { .. });
+                if is_committed || rng.chance(keep) {
                     patch.apply(Arc::make_mut(&mut inode.durable));
                 } else if rng.chance(share_of_rest(tear, keep))
                     && let Patch::Write { offset, bytes } = patch
@@ -406,7 +463,14 @@ impl SimDisk {
                     }
                 }
             }
+            let written = inode.len.saturating_sub(inode.hole);
             inode.drop_cache();
+            if has_journal {
+                // The blocks of lost writes have to be allocated again.
+                let data = &inode.durable[..written.min(inode.len) as usize];
+                let end = data.iter().rposition(|byte| *byte != 0).map_or(0, |at| at + 1);
+                inode.hole = inode.len - end as u64;
+            }
         }
         self.current = self.durable.clone();
         self.forget_nameless();
@@ -475,6 +539,9 @@ impl SimDisk {
             self.inodes.insert(self.next_inode, Inode { durable, len, ..Inode::default() });
             self.durable.insert(name.clone(), self.next_inode);
         }
+        if let Some(directories) = &mut self.directories {
+            directories.reset(&self.durable);
+        }
         self.current = self.durable.clone();
     }
 
@@ -519,58 +586,6 @@ fn tear_write(content: &mut Vec<u8>, offset: u64, bytes: &Bytes, rng: &mut HashR
             Patch::Write { offset: start, bytes: part }.apply(content);
         }
         start = stop;
-    }
-}
-
-/// A read-only view of a node's disk for observers outside the node.
-#[derive(Clone, Copy)]
-pub struct DiskView<'a> {
-    disk: &'a SimDisk,
-    face: DiskVersion,
-}
-
-impl<'a> DiskView<'a> {
-    /// The names of the files, in order.
-    pub fn files(&self) -> impl Iterator<Item = &'a str> + use<'a> {
-        self.names().0.iter().map(|(name, _)| &**name)
-    }
-
-    /// The content of a file; `None` if this version of the disk has no such file.
-    pub fn read(&self, file: &str) -> Option<Cow<'a, [u8]>> {
-        let inode = &self.disk.inodes[self.names().get(file)?];
-        Some(match self.face {
-            DiskVersion::Durable => Cow::Borrowed(&inode.durable),
-            DiskVersion::Current => inode.current(),
-        })
-    }
-
-    /// Like [`DiskView::read`], for the node itself, which cannot read a bad sector.
-    pub(crate) fn read_from_device(&self, file: &str) -> Result<Vec<u8>, DiskError> {
-        let (_, inode) = self.disk.inode(file)?;
-        let content = inode.is_readable(0..inode.len).then(|| inode.current().into_owned());
-        content.ok_or_else(|| DiskError::Failed(file.into()))
-    }
-
-    fn names(&self) -> &'a FileNames {
-        match self.face {
-            DiskVersion::Durable => &self.disk.durable,
-            DiskVersion::Current => &self.disk.current,
-        }
-    }
-}
-
-impl Directory for DiskView<'_> {
-    fn names(&self) -> Vec<String> {
-        self.files().map(String::from).collect()
-    }
-    fn content(&self, file: &str) -> Option<Cow<'_, [u8]>> {
-        self.read(file)
-    }
-    fn shared_content(&self, file: &str) -> Option<Arc<Vec<u8>>> {
-        let inode = &self.disk.inodes[self.names().get(file)?];
-        let is_durable = self.face == DiskVersion::Durable
-            || (inode.pending.is_empty() && inode.cached.is_none());
-        Some(if is_durable { inode.durable.clone() } else { Arc::new(inode.current().into()) })
     }
 }
 

@@ -1,6 +1,7 @@
 //! Operations of a simulated disk: their latency, their failures and the tasks that wait for them.
 
 use super::conditions::DiskConditions;
+use super::directories::is_directory;
 use super::disk::SyncPoint;
 use super::hash_rng::HashRng;
 use super::node::{Node, store_waker};
@@ -21,6 +22,7 @@ fn effect(op: &DiskOp<'_>) -> Effect {
         DiskOp::Truncate { .. } => Effect::Truncate,
         DiskOp::Rename { .. } => Effect::Rename,
         DiskOp::Remove { .. } => Effect::Remove,
+        DiskOp::Sync { file } if is_directory(file) => Effect::SyncDir,
         DiskOp::Sync { .. } => Effect::Sync,
         DiskOp::SyncDir => Effect::SyncDir,
     }
@@ -62,7 +64,7 @@ impl World {
         node.disk_ops += 1;
         let nth = node.disk_ops;
         let point = match &op {
-            DiskOp::Sync { file } => match node.disk.sync_point(file) {
+            DiskOp::Sync { file } => match node.disk.begin_sync(file) {
                 Ok(point) => Some(point),
                 Err(missing) => return Issued::Done(Err(missing)),
             },
@@ -93,7 +95,7 @@ impl World {
         let node = &mut self.nodes[boot_id.node.slot()];
         node.disk_ops += 1;
         let point = match op {
-            DiskOp::Sync { file } => Some(node.disk.sync_point(file)?),
+            DiskOp::Sync { file } => Some(node.disk.begin_sync(file)?),
             _ => None,
         };
         let nth = node.disk_ops;
@@ -230,7 +232,7 @@ impl World {
                     point.into_iter().for_each(|point| disk.sync(point, success));
                 }
                 if success {
-                    Ok((DiskAct::Sync, 0))
+                    Ok((if is_directory(file) { DiskAct::SyncDir } else { DiskAct::Sync }, 0))
                 } else {
                     Err(DiskError::Failed(file.to_string()))
                 }

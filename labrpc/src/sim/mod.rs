@@ -29,10 +29,12 @@ mod conditions;
 mod control;
 mod deferred;
 mod digest;
+mod directories;
 mod disk;
 mod disk_ops;
 mod duration;
 mod env;
+mod file_names;
 mod fork;
 mod hash_rng;
 mod identity;
@@ -263,6 +265,9 @@ impl SimHandle {
     pub fn tune(&self, tuning: Tuning) {
         let mut world = self.env.shared.lock();
         world.net.queue_bytes = settings::LINK_QUEUE_BYTES.get(&tuning);
+        for node in &mut world.nodes {
+            node.disk.use_file_system(settings::FileSystem::of(&tuning));
+        }
         world.tuning = tuning;
     }
 

@@ -22,6 +22,7 @@ use super::queue::{EventQueue, Ticket};
 use super::view::View;
 use crate::event::SourceLine;
 use crate::id::NodeId;
+use crate::settings::FileSystem;
 use crate::time::Time;
 use crate::tuning::Tuning;
 use madsim::runtime::NodeHandle;
@@ -208,7 +209,9 @@ impl World {
             // visibly.
             let slot = self.nodes.len() as u64;
             let offset = HashRng::new(self.seed, [slot, 0, 0xc10c]).below(86_400_000_000_000);
-            self.nodes.push(Node::new(offset));
+            let mut added = Node::new(offset);
+            added.disk.use_file_system(FileSystem::of(&self.tuning));
+            self.nodes.push(added);
             self.machines.push(None);
         }
         self.net.grow(self.nodes.len());

@@ -100,7 +100,8 @@ pub(super) fn disk(act: DiskAct, file: &str, bytes: u64) -> String {
         DiskAct::Rename => format!("disk: renamed to {file}"),
         DiskAct::Remove => format!("disk: removed {file}"),
         DiskAct::Sync => format!("disk: synced {file}"),
-        DiskAct::SyncDir => "disk: synced the directory".into(),
+        DiskAct::SyncDir if file.is_empty() => "disk: synced the directory".into(),
+        DiskAct::SyncDir => format!("disk: synced the directory {file}"),
         DiskAct::Fail => format!("DISK ERROR on {file}"),
     }
 }

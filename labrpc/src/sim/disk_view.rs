@@ -1,0 +1,60 @@
+//! Reading a simulated disk without changing it.
+
+use super::{DiskVersion, SimDisk};
+use crate::disk_op::DiskError;
+use crate::persister::Directory;
+use crate::sim::file_names::FileNames;
+use std::borrow::Cow;
+use std::sync::Arc;
+
+/// A read-only view of a node's disk for observers outside the node.
+#[derive(Clone, Copy)]
+pub struct DiskView<'a> {
+    pub(super) disk: &'a SimDisk,
+    pub(super) face: DiskVersion,
+}
+
+impl<'a> DiskView<'a> {
+    /// The names of the files, in order.
+    pub fn files(&self) -> impl Iterator<Item = &'a str> + use<'a> {
+        self.names().0.iter().map(|(name, _)| &**name)
+    }
+
+    /// The content of a file; `None` if this version of the disk has no such file.
+    pub fn read(&self, file: &str) -> Option<Cow<'a, [u8]>> {
+        let inode = &self.disk.inodes[self.names().get(file)?];
+        Some(match self.face {
+            DiskVersion::Durable => Cow::Borrowed(&inode.durable),
+            DiskVersion::Current => inode.current(),
+        })
+    }
+
+    /// Like [`DiskView::read`], for the node itself, which cannot read a bad sector.
+    pub(crate) fn read_from_device(&self, file: &str) -> Result<Vec<u8>, DiskError> {
+        let (_, inode) = self.disk.inode(file)?;
+        let content = inode.is_readable(0..inode.len).then(|| inode.current().into_owned());
+        content.ok_or_else(|| DiskError::Failed(file.into()))
+    }
+
+    fn names(&self) -> &'a FileNames {
+        match self.face {
+            DiskVersion::Durable => &self.disk.durable,
+            DiskVersion::Current => &self.disk.current,
+        }
+    }
+}
+
+impl Directory for DiskView<'_> {
+    fn names(&self) -> Vec<String> {
+        self.files().map(String::from).collect()
+    }
+    fn content(&self, file: &str) -> Option<Cow<'_, [u8]>> {
+        self.read(file)
+    }
+    fn shared_content(&self, file: &str) -> Option<Arc<Vec<u8>>> {
+        let inode = &self.disk.inodes[self.names().get(file)?];
+        let is_durable = self.face == DiskVersion::Durable
+            || (inode.pending.is_empty() && inode.cached.is_none());
+        Some(if is_durable { inode.durable.clone() } else { Arc::new(inode.current().into()) })
+    }
+}

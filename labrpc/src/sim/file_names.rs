@@ -1,0 +1,66 @@
+//! The names of the files on a simulated disk, and changes to them.
+
+use std::sync::Arc;
+
+pub(super) type Name = Arc<str>;
+
+/// The names of a directory with their inodes, in order. A disk has few files, and most names
+/// differ in length, so a linear search is the fastest.
+#[derive(Clone, Default)]
+pub(super) struct FileNames(pub Vec<(Name, u32)>);
+
+impl FileNames {
+    #[inline(always)]
+    pub fn get(&self, file: &str) -> Option<&u32> {
+        self.0.iter().find(|(name, _)| **name == *file).map(|(_, inode)| inode)
+    }
+
+    pub fn insert(&mut self, file: Name, inode: u32) {
+        match self.0.binary_search_by(|(name, _)| name.cmp(&file)) {
+            Ok(at) => self.0[at].1 = inode,
+            Err(at) => self.0.insert(at, (file, inode)),
+        }
+    }
+
+    pub fn remove(&mut self, file: &str) {
+        self.0.retain(|(name, _)| **name != *file);
+    }
+
+    /// Moves everything below the directory `from` to the directory `to`.
+    pub fn move_children(&mut self, from: &str, to: &str) {
+        for (name, inode) in std::mem::take(&mut self.0) {
+            let moved = name.strip_prefix(from).map(|rest| Name::from(format!("{to}{rest}")));
+            self.insert(moved.unwrap_or(name), inode);
+        }
+    }
+
+    pub fn values(&self) -> impl Iterator<Item = &u32> {
+        self.0.iter().map(|(_, inode)| inode)
+    }
+}
+
+/// A change to the directory that is not durable yet.
+#[derive(Clone, Debug)]
+pub(super) enum NameChange {
+    Create { name: Name, inode: u32 },
+    Rename { from: Name, to: Name, inode: u32 },
+    Remove { name: Name },
+}
+
+impl NameChange {
+    pub fn apply(&self, names: &mut FileNames) {
+        match self {
+            NameChange::Create { name, inode } => {
+                names.insert(name.clone(), *inode);
+            }
+            NameChange::Rename { from, to, inode } => {
+                // The creation of `from` may have been lost, so the change refers to the inode.
+                names.remove(from);
+                names.insert(to.clone(), *inode);
+            }
+            NameChange::Remove { name } => {
+                names.remove(name);
+            }
+        }
+    }
+}
