@@ -8,6 +8,7 @@ mod compat;
 pub mod dsl;
 pub mod faults;
 mod lock_delays;
+mod power_failures;
 #[doc(hidden)]
 pub mod small_limits;
 pub mod waivers;
@@ -306,7 +307,8 @@ impl Suite {
         if builder.dialect.has(Difference::LeaseRefusesVotes) && !builder.abilities.check_quorum {
             plan.knobs.pre_vote |= std::mem::take(&mut plan.knobs.check_quorum);
         }
-        let own_settings = self.system.options().own_settings;
+        let options = self.system.options();
+        let own_settings = options.own_settings;
         for setting in own_settings {
             let value = *builder.separate_rng(setting.name).pick(setting.values);
             if scenario.origin == Origin::Swarm && value != setting.values[0] {
@@ -316,6 +318,9 @@ impl Suite {
         plan.suite = self.name.into();
         plan.bug = bug.map(String::from);
         self.system.adapt_plan(&mut plan);
+        if let Some(file_system) = options.file_system {
+            power_failures::draw(&builder, &mut plan, file_system);
+        }
         waivers::waive(&mut plan);
         let module = self.system.module().map(String::from);
         let program = self.system.program();

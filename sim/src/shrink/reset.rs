@@ -4,6 +4,7 @@
 use super::search::{Edit, SpecEdit};
 use crate::internal::RunSpec;
 use crate::plan::{Knobs, SETTINGS};
+use labrpc::settings::FILE_SYSTEM;
 use labrpc::sim::{DiskConditions, NetConditions};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -22,11 +23,16 @@ pub(super) fn knobs() -> Vec<Edit> {
 }
 
 /// Edits that reset all settings, then each of the laboratory, then each of the system.
+///
+/// The file system stays, because a flat disk can lose files in ways that a real one cannot. A plan
+/// that was shrunk on a flat disk might therefore still fail after the bug is fixed.
 pub(super) fn settings(spec: &RunSpec) -> Vec<SpecEdit> {
     let own = spec.settings.keys().filter(|name| name.contains('.')).cloned();
     let names = SETTINGS.iter().map(|it| it.name.to_string()).chain(own);
+    let names = names.filter(|name| name != FILE_SYSTEM.name);
     let each = names.map(|name| -> SpecEdit { Box::new(move |it| _ = it.settings.remove(&name)) });
-    [Box::new(|it: &mut RunSpec| it.settings.clear()) as SpecEdit].into_iter().chain(each).collect()
+    let all: SpecEdit = Box::new(|it| it.settings.retain(|name, _| name == FILE_SYSTEM.name));
+    [all].into_iter().chain(each).collect()
 }
 
 /// Edits that reset the network and disk conditions as a whole, then individual ones. Latency tails
@@ -130,6 +136,17 @@ mod tests {
             (plan.final_phase.core, plan.final_phase.converge, plan.final_phase.serve),
             (None, false, false)
         );
+    }
+
+    #[test]
+    fn no_edit_drops_the_file_system() {
+        let mut spec = RunSpec::default();
+        spec.set(FILE_SYSTEM.name, 1);
+        spec.set("page_items", 1);
+        for edit in settings(&spec) {
+            edit(&mut spec);
+        }
+        assert_eq!(Vec::from_iter(spec.settings.into_keys()), [FILE_SYSTEM.name]);
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use super::ring::RingCapabilities;
 use super::{Capabilities, Dialect, OwnSetting};
 use crate::checks::NEED_DISKS;
+use labrpc::settings::FileSystem;
 
 /// What a system supports, and how the simulator should treat it.
 ///
@@ -44,6 +45,10 @@ pub struct SystemOptions {
     /// faster. Leave it off if the system uses `rand::thread_rng`, because that generator takes a
     /// new seed after `fork(2)`.
     pub survives_fork: bool,
+    /// If set, generated plans use this file system, and each of them draws how much unsynced data
+    /// survives a power failure. Saved plans are not affected.
+    #[doc(hidden)]
+    pub file_system: Option<FileSystem>,
     /// The checks to skip, if they differ from those that `reads_disks` implies.
     pub(crate) skipped_checks: Option<Vec<&'static str>>,
 }
@@ -60,6 +65,7 @@ impl Default for SystemOptions {
             decodes_messages: false,
             has_short_steps: false,
             survives_fork: false,
+            file_system: None,
             skipped_checks: None,
         }
     }
