@@ -3,8 +3,10 @@
 use crate::client::{ClientCode, TokioClient, UserFn, with_causes};
 use crate::runtime::BootRuntime;
 use futures::future::BoxFuture;
+use labrpc::settings::FileSystem;
 use sim::internal::{LockPlace, UserProgram};
 use sim::prelude::*;
+use sim::system::SystemOptions;
 use sim_streams::internal::{
     LoadChecks, ServerClient, ServerLoad, ServerWorkload, host_name, plans, requests,
 };
@@ -72,6 +74,12 @@ pub(crate) struct TokioSystem<C> {
 impl<C: Clone + Send + 'static> BlackBox for TokioSystem<C> {
     fn name(&self) -> &'static str {
         self.name
+    }
+
+    fn options(&self) -> SystemOptions {
+        let mut options = SystemOptions::default();
+        options.file_system = Some(FileSystem::Posix);
+        options
     }
 
     fn check_plan(&self, plan: &Plan) -> Result<(), String> {

@@ -5,6 +5,7 @@ use crate::clients::ClientGuest;
 use crate::description::NodeStart;
 use crate::program::{ServerProgram, guest_setup};
 use futures::future::BoxFuture;
+use labrpc::settings::FileSystem;
 use labrpc::{Direction, Env, Kind, NodeId, Time};
 use sim::internal::{LockPlace, UserProgram};
 use sim::oracle::CheckInfo;
@@ -89,6 +90,8 @@ impl BlackBox for ServerSystem {
     fn options(&self) -> SystemOptions {
         let mut options = SystemOptions::default();
         options.survives_fork = true;
+        let is_strict = self.0.file.server.strict_disk;
+        options.file_system = Some(if is_strict { FileSystem::Posix } else { FileSystem::Ext4 });
         options
     }
 

@@ -126,13 +126,17 @@ impl File {
         OpenOptions::new().write(true).create(true).truncate(true).open(path).await
     }
 
-    /// Makes the content of a file durable. For a directory, makes all names durable.
+    /// Makes the content of a file durable. For a directory, makes the names in it durable.
     pub async fn sync_all(&self) -> io::Result<()> {
         let disk = self.machine.env.disk();
         loop {
             let name = self.name()?;
             let sync = async {
-                if is_directory(&name) { disk.sync_dir().await } else { disk.sync(&name).await }
+                if is_directory(&name) {
+                    disk.sync_dir_at(&name).await
+                } else {
+                    disk.sync(&name).await
+                }
             };
             let result = self.machine.run(async { sync.await.map_err(io_error) }).await;
             // The disk syncs by name, and another task may have renamed the file meanwhile.

@@ -47,7 +47,7 @@ pub(super) fn find(disk: &BlockingDisk, name: &str) -> io::Result<Option<String>
     if name.is_empty() || all.iter().any(|it| it == name) {
         return Ok(Some(name.into()));
     }
-    // A power failure can keep a file, and lose the name of its directory.
+    // On a flat disk, a power failure can keep a file, and lose the name of its directory.
     Ok(all.iter().any(|it| it.starts_with(&directory)).then_some(directory))
 }
 

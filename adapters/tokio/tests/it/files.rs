@@ -103,6 +103,34 @@ fn only_a_power_failure_loses_data_and_only_unsynced_data() {
 }
 
 #[test]
+fn a_file_needs_a_sync_of_its_own_directory_and_of_those_above() {
+    let script = || async {
+        if fs::try_exists("safe").await? {
+            let mut lost = String::new();
+            for name in ["safe/file", "unsynced/file", "late/file"] {
+                if !fs::try_exists(name).await? {
+                    lost += &format!("{name} ");
+                }
+            }
+            return Ok(lost);
+        }
+        for (directory, synced) in [("safe", "safe"), ("unsynced", "."), ("late", "late")] {
+            fs::create_dir_all(directory).await?;
+            fs::File::create(format!("{directory}/file")).await?;
+            fs::File::open(synced).await?.sync_all().await?;
+        }
+        std::future::pending().await
+    };
+    let faults = [
+        (50, Action::Crash { who: Selector::All, power: true }),
+        (60, Action::Restart(Selector::All)),
+    ];
+    let all = String::from_iter((0..10).map(|seed| run_with(seed, &faults, script)));
+    let lost = Vec::from_iter(BTreeSet::from_iter(all.split_whitespace()));
+    assert_eq!(lost, ["late/file", "unsynced/file"]);
+}
+
+#[test]
 fn a_process_that_crashes_at_a_write_sees_no_error() {
     let crash = Action::CrashAt {
         who: Selector::All,

@@ -15,6 +15,7 @@ use crate::wire::JsonMessage;
 use crate::workload::Workload;
 use clap::ValueEnum;
 use futures::future::BoxFuture;
+use labrpc::settings::FileSystem;
 use labrpc::{Direction, Env, Kind, NodeId, lock};
 use sim::internal::UserProgram;
 use sim::oracle::CheckInfo;
@@ -82,6 +83,8 @@ impl BlackBox for ProgramUnderTest {
     fn options(&self) -> SystemOptions {
         let mut options = SystemOptions::default();
         options.survives_fork = self.host.module().is_some();
+        // A process has no simulated disk.
+        options.file_system = self.host.module().map(|_| FileSystem::Posix);
         options
     }
 

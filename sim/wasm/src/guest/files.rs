@@ -192,10 +192,12 @@ impl GuestFiles {
 
     pub fn sync(&self, file: u32) -> impl Future<Output = WasiResult> + use<> {
         let (name, disk) = (self.name(file).map(String::from), self.disk.clone());
-        let names = self.has_typical_disk.then(|| self.instant.clone());
+        // A flat disk has no journal, so it imitates one by syncing all names with each file.
+        let syncs_names = self.has_typical_disk && !disk.has_directories();
+        let names = syncs_names.then(|| self.instant.clone());
         async move {
             match name? {
-                name if is_directory(&name) => Ok(disk.sync_dir().await?),
+                name if is_directory(&name) => Ok(disk.sync_dir_at(&name).await?),
                 name => {
                     disk.sync(&name).await?;
                     Ok(names.map_or(Ok(()), |it| it.sync_dir())?)

@@ -21,8 +21,8 @@ pub struct GuestMachine {
     pub hosts: Vec<(String, NodeId)>,
     /// The paths and contents of files that exist at each start.
     pub files: Vec<(String, String)>,
-    /// Whether a sync of a file also makes all names durable, as on ext4, and each page of a
-    /// write reaches the disk by itself.
+    /// Whether each page of a write reaches the disk by itself. In a plan without the setting
+    /// `file_system`, a sync of a file then also makes all names durable.
     pub has_typical_disk: bool,
     /// The last reading of its wall clock in any boot. A restart does not set that clock back.
     pub last_wall_time: Arc<AtomicU64>,

@@ -1,4 +1,4 @@
-//! Directories on a disk that has none.
+//! The paths and directories of a guest, as names on the simulated disk.
 //!
 //! The name of a file is its path without the first `/`. A directory is an empty file whose name
 //! ends with `/`. The root has the empty name.
@@ -80,7 +80,10 @@ impl GuestFiles {
         }
         let directories = path.match_indices('/').map(|(end, _)| &path[..=end]);
         for directory in directories.filter(|it| !BUILT_IN.contains(it)) {
-            self.instant.create(directory)?;
+            // Replacing a real directory would lose the files in it.
+            if !self.disk.has_directories() || self.instant.open(directory).is_err() {
+                self.instant.create(directory)?;
+            }
         }
         // A crash must not leave a part of it.
         let draft = format!("{ORPHAN}draft");
@@ -145,7 +148,15 @@ impl GuestFiles {
         if !is_directory(&old) {
             return Ok(self.disk.rename(&old, &to).await.map(|()| self.redirect(&old, &to))?);
         }
-        for name in self.tree(&old)? {
+        let tree = self.tree(&old)?;
+        if self.disk.has_directories() {
+            self.instant.rename(&old, &format!("{to}/"))?;
+            for name in tree {
+                self.redirect(&name, &format!("{to}{}", &name[from.len()..]));
+            }
+            return Ok(());
+        }
+        for name in tree {
             let new = [&to, &name[from.len()..]].concat();
             self.instant.rename(&name, &new).map(|()| self.redirect(&name, &new))?;
         }
