@@ -145,6 +145,11 @@ settings! {
         "1: no deleted value may return from one restored disk";
     LINK_QUEUE_BYTES = "link_queue_bytes", 1..=1 << 30,
         "a link with a `bandwidth` drops new messages while this many bytes wait";
+    LINUX_TCP = "linux_tcp", 0..=1,
+        "1: TCP connections have the timeouts and errors of Linux, and keep-alive only on request";
+    CONNECTION_RESETS = "connection_resets", 0..=1_000_000,
+        "share of the TCP segments with data that reset their connection during the workload, in \
+         ppm; implies `linux_tcp`";
     DISK_ROOM_LEFT = "disk_room_left", 0..=1 << 30,
         "servers see the `capacity` of their disks, and must not fill them; a lower one leaves \
          this many bytes free";

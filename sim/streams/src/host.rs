@@ -6,6 +6,7 @@
 use crate::connection::{ConnectionEnd, StreamError, WINDOW, wake};
 use crate::network::{Kernels, LostPeer};
 use crate::segment::{EndId, Segment, SegmentContent, SocketAddrV4};
+use crate::timers::KeepAlive;
 use bytes::Bytes;
 use labrpc::sim::{DropReason, Observed, View};
 use labrpc::{Env, Rng, Time, lock};
@@ -30,6 +31,16 @@ impl StreamNetwork {
         lock(&self.0).port_owners.get_or_insert_default();
     }
 
+    /// Gives connections the timers and errors of Linux, instead of those of release 0.1.3.
+    pub fn follow_linux(&self) {
+        lock(&self.0).follows_linux = true;
+    }
+
+    /// From now on, this share of the data segments between nodes break their connection.
+    pub fn set_reset_chance(&self, ppm: u32) {
+        lock(&self.0).reset_chance = ppm;
+    }
+
     /// Call this once in each boot. The streams then receive all one-way messages of the node.
     pub fn attach(&self, env: &Env) -> StreamHost {
         let (now, splits) = (env.now(), Arc::new(Mutex::new(env.rng("split reads"))));
@@ -41,18 +52,24 @@ impl StreamNetwork {
 
     /// Call this for each event of the run. It acts for the machines whose process is down.
     pub fn observe(&self, seen: &Observed<'_>, world: &View<'_>) {
-        let ends = match *seen {
-            Observed::Crashed { node, power, .. } => lock(&self.0).crash(node, power),
+        let kernels = &mut *lock(&self.0);
+        let is_reachable = |lost: &LostPeer| world.is_linked(lost.end.peer, lost.end.node);
+        let mut ends = match *seen {
+            Observed::Crashed { node, power, .. } => kernels.crash(node, power),
             Observed::Lost { packet, why: DropReason::Down } => Vec::from_iter(
                 Segment::decode(&packet.body)
-                    .map(|it| LostPeer { end: it.to.other(), last_place: None }),
+                    .map(|it| LostPeer { end: it.to.other(), last_place: None })
+                    .filter(is_reachable),
             ),
-            _ => return,
+            _ => Vec::new(),
         };
-        let kernels = &mut *lock(&self.0);
-        for lost @ LostPeer { end, .. } in ends {
-            if kernels.killed.contains(&end.peer) && world.is_linked(end.peer, end.node) {
+        ends.retain(|lost| kernels.killed.contains(&lost.end.peer));
+        ends.append(&mut kernels.cut_off);
+        for lost in ends {
+            if is_reachable(&lost) {
                 kernels.end_soon(lost);
+            } else if kernels.follows_linux {
+                kernels.cut_off.push(lost);
             }
         }
     }
@@ -107,10 +124,13 @@ impl StreamHost {
 
     async fn serve(self) {
         let (node, mut timer) = (self.env.id(), self.env.sleep_until(Time::NEVER));
+        let mut resets = self.env.rng("connection resets");
         poll_fn(|context| {
             loop {
                 while let Poll::Ready(message) = self.env.poll_recv(context) {
-                    _ = self.with(|it| Segment::decode(&message.body).map(|one| it.arrive(one)));
+                    if let Some(segment) = Segment::decode(&message.body) {
+                        _ = self.with(|it| it.arrive_or_break(segment, &mut resets));
+                    }
                 }
                 let now = self.env.now();
                 timer.reset(self.with(|it| it.tick(node, now)).unwrap_or(Time::NEVER));
@@ -156,10 +176,7 @@ impl StreamListener {
 
 impl Drop for StreamListener {
     fn drop(&mut self) {
-        _ = self.host.with(|it| {
-            let port = it.kernel(self.host.env.id()).ports.remove(&self.address);
-            port.into_iter().flat_map(|port| port.backlog).for_each(|end| it.close(end));
-        });
+        _ = self.host.with(|it| it.close_port(self.host.env.id(), self.address));
     }
 }
 
@@ -214,7 +231,8 @@ impl ByteStream {
         context: &Context<'_>,
         into: &mut [u8],
     ) -> Poll<Result<usize, StreamError>> {
-        let mut len = ready!(self.poll_readable(context))?.min(into.len());
+        let readable = ready!(self.poll_readable(context)).map_err(|why| self.report(why))?;
+        let mut len = readable.min(into.len());
         let splits = &mut *lock(&self.host.splits);
         if len > 1 && splits.below(READS_PER_SPLIT) == 0 {
             len = splits.in_range(1..=len as u64 - 1) as usize;
@@ -235,13 +253,39 @@ impl ByteStream {
         context: &Context<'_>,
         bytes: &[u8],
     ) -> Poll<Result<usize, StreamError>> {
-        let len = ready!(self.poll_writable(context))?.min(bytes.len());
+        let writable = ready!(self.poll_writable(context)).map_err(|why| self.report(why))?;
+        let len = writable.min(bytes.len());
         self.with(|end| end.output.unread_bytes += len)?;
         for part in bytes[..len].chunks(SEGMENT_BYTES).map(Bytes::copy_from_slice) {
             self.host.with(|it| it.send(self.id, SegmentContent::Data(part)))?;
         }
         self.host.flush();
         Poll::Ready(Ok(len))
+    }
+
+    /// What a read or a write returns for the error that has stopped it.
+    fn report(&self, error: StreamError) -> StreamError {
+        match self.host.with(|it| it.follows_linux) {
+            Ok(true) => self.with(ConnectionEnd::take_error).unwrap_or(error),
+            _ => error,
+        }
+    }
+
+    /// Changes the keep-alive options. As on Linux, keep-alive is off at first. In a plan without
+    /// `linux_tcp`, sockets have no options, and `change` is not called.
+    pub fn set_keep_alive(&self, change: impl FnOnce(&mut KeepAlive)) {
+        _ = self.host.with(|it| {
+            if let Some(end) = it.ends.get_mut(&self.id).filter(|_| it.follows_linux) {
+                change(&mut end.keep_alive);
+                end.probe_timer.stop();
+                wake(&mut it.kernel(self.id.node).task);
+            }
+        });
+    }
+
+    /// Chooses whether a close resets the connection, as it does with a linger time of 0.
+    pub fn set_reset_on_close(&self, resets: bool) {
+        _ = self.with(|end| end.resets_on_close = resets);
     }
 
     /// Ends the stream to the other end, which may go on writing.

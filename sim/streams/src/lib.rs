@@ -1,8 +1,8 @@
 //! Byte streams between simulated nodes, as TCP provides them.
 //!
 //! The bytes travel in one-way messages, so each fault of the network applies. A lost message is a
-//! delay, and a partition is silence. The machine of a killed process closes its connections. After
-//! a power failure they stay half open, until a message reaches the next boot.
+//! delay, and a partition is silence until a timeout. The machine of a killed process closes its
+//! connections. After a power failure they stay half open, until a message reaches the next boot.
 //!
 //! Acknowledgements are no messages: a sender knows at once what has arrived. That halves the
 //! events of a run. The streams know nothing of the programs that use them. `servers` has the load
@@ -10,12 +10,14 @@
 
 #![warn(missing_docs)]
 
+mod compat;
 mod connection;
 mod host;
 mod network;
 mod segment;
 #[allow(missing_docs, reason = "only `internal` exports these items")]
 mod servers;
+mod timers;
 
 /// For the packages of shardlab. These items may change in any release.
 #[doc(hidden)]
@@ -31,4 +33,5 @@ pub mod internal {
     };
     pub use crate::servers::workload::{ServerFault, ServerWorkload, all_faults, host_name};
     pub use crate::servers::{plans, requests};
+    pub use crate::timers::KeepAlive;
 }

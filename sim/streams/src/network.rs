@@ -1,8 +1,10 @@
 //! What the kernels of all nodes know: ports and connections. Sends nothing and reads no clock.
 
-use crate::connection::{ConnectionEnd, PATIENCE, StreamError, wake};
+use crate::compat::{ENDLESS_BACKOFF, PROBE_PERIOD};
+use crate::connection::{ConnectionEnd, StreamError, wake};
 use crate::segment::{EndId, Ipv4Addr, Segment, SegmentContent, SocketAddrV4};
-use labrpc::{Boot, NodeId, Time};
+use crate::timers::{Backoff, TimerAction};
+use labrpc::{Boot, NodeId, Rng, Time};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 use std::task::Waker;
@@ -10,8 +12,8 @@ use std::time::Duration;
 
 const SUBNET: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 0);
 const EPHEMERAL_PORTS: Range<u16> = 32_768..61_000;
-/// The default of Go.
-const KEEP_ALIVE: Duration = Duration::from_secs(15);
+/// `net.core.somaxconn`: a listener with more waiting connections ignores new ones.
+const BACKLOG: usize = 4_096;
 /// The reset from a machine without a process takes this long.
 const RESET_DELAY: Duration = Duration::from_millis(2);
 
@@ -45,7 +47,8 @@ pub(crate) struct Kernel {
     pub(crate) task: Option<Waker>,
     /// With the time at which each end learns of it.
     resets: Vec<(LostPeer, Option<Time>)>,
-    next_keep_alive: Time,
+    /// See [`crate::compat`].
+    pub(crate) next_probes: Time,
 }
 
 #[derive(Default)]
@@ -56,14 +59,26 @@ pub(crate) struct Kernels {
     pub(crate) port_owners: Option<BTreeMap<SocketAddrV4, NodeId>>,
     /// The nodes whose machine runs without the process.
     pub(crate) killed: BTreeSet<NodeId>,
+    /// The ends that will learn of a killed peer when a cut link is restored.
+    pub(crate) cut_off: Vec<LostPeer>,
+    /// The setting `linux_tcp`.
+    pub(crate) follows_linux: bool,
+    /// The share of data segments that break their connection, in ppm.
+    pub(crate) reset_chance: u32,
     dialled: BTreeMap<NodeId, u32>,
 }
 
 impl Kernels {
     pub(crate) fn boot(&mut self, node: NodeId, boot: Boot, now: Time) {
-        let ((ports, outbox, task, resets), next_keep_alive) =
-            (Default::default(), now + KEEP_ALIVE);
-        self.running.insert(node, Kernel { boot, ports, outbox, task, resets, next_keep_alive });
+        let kernel = Kernel {
+            boot,
+            ports: BTreeMap::new(),
+            outbox: VecDeque::new(),
+            task: None,
+            resets: Vec::new(),
+            next_probes: now + PROBE_PERIOD,
+        };
+        self.running.insert(node, kernel);
         self.killed.remove(&node);
     }
 
@@ -71,6 +86,7 @@ impl Kernels {
     pub(crate) fn crash(&mut self, node: NodeId, power: bool) -> Vec<LostPeer> {
         self.running.remove(&node);
         self.killed.extend((!power).then_some(node));
+        self.cut_off.retain(|lost| !(power && lost.end.peer == node));
         let own = Vec::from_iter(self.ends.keys().filter(|it| it.node == node).copied());
         Vec::from_iter(own.into_iter().map(|id| {
             let gone = self.ends.remove(&id).filter(|it| it.input.bytes.is_empty());
@@ -137,11 +153,12 @@ impl Kernels {
         let Some(end) = self.ends.get_mut(&from).filter(|it| it.error.is_none()) else { return };
         let place = end.output.next_place;
         end.output.next_place += 1;
+        end.probe_timer.stop();
         end.output.on_the_way.insert(place, content.clone());
         self.post(Segment { to: from.other(), place: Some(place), content });
     }
 
-    fn post(&mut self, segment: Segment) {
+    pub(crate) fn post(&mut self, segment: Segment) {
         let kernel = self.kernel(segment.to.peer);
         kernel.outbox.push_back(segment);
         wake(&mut kernel.task);
@@ -152,7 +169,7 @@ impl Kernels {
         end.is_abandoned = true;
         if !end.is_established {
             self.ends.remove(&id);
-        } else if !end.input.bytes.is_empty() {
+        } else if !end.input.bytes.is_empty() || (end.resets_on_close && self.follows_linux) {
             self.send(id, SegmentContent::Reset);
         } else if !end.output.has_ended {
             self.send(id, SegmentContent::Close);
@@ -171,35 +188,89 @@ impl Kernels {
         self.forget_if_done(id);
     }
 
+    /// Handles a segment from another node, unless the network breaks its connection instead.
+    pub(crate) fn arrive_or_break(&mut self, segment: Segment, rng: &mut Rng) {
+        let is_data = matches!(segment.content, SegmentContent::Data(_));
+        if is_data && self.is_open(segment.to) && rng.chance(self.reset_chance) {
+            self.reset(segment.to);
+            let to = segment.to.other();
+            self.post(Segment { to, place: None, content: SegmentContent::Broken });
+        } else {
+            self.arrive(segment);
+        }
+    }
+
+    fn is_open(&self, id: EndId) -> bool {
+        self.ends.get(&id).is_some_and(|end| end.error.is_none())
+    }
+
+    /// Both ends have heard from each other, so their idle times start again.
+    fn answer_probe(&mut self, to: EndId) {
+        for id in [to, to.other()] {
+            if let Some(end) = self.ends.get_mut(&id).filter(|end| end.is_established) {
+                end.probe_timer.stop();
+                wake(&mut self.kernel(id.node).task);
+            }
+        }
+    }
+
     pub(crate) fn arrive(&mut self, Segment { to, place, content }: Segment) {
         let refusal = Segment { to: to.other(), place: None, content: SegmentContent::Reset };
         let Some(place) = place else {
             return match content {
+                SegmentContent::KeepAlive if self.follows_linux && self.is_open(to) => {
+                    self.answer_probe(to)
+                }
                 SegmentContent::KeepAlive => self.post(refusal),
                 _ => self.reset(to),
             };
         };
         let sender = self.ends.get(&to.other());
         let is_new = sender.is_some_and(|it| it.output.on_the_way.contains_key(&place));
+        let was_closed_in_order = sender.is_some_and(|it| it.input.has_ended);
         if let (SegmentContent::Connect(from, at), true) = (&content, is_new) {
+            if self.follows_linux && self.is_backlog_full(to.node, *at) {
+                return;
+            }
             self.accept(to, [*at, *from]);
         }
-        match (self.ends.get_mut(&to), content) {
+        // The kernel forgets a connection that has failed, even if its program has not closed it.
+        let end = self.ends.get_mut(&to).filter(|it| it.error.is_none() || !self.follows_linux);
+        match (end, content) {
             (Some(end), SegmentContent::Data(_)) if end.is_abandoned && is_new => {
                 self.send(to, SegmentContent::Reset);
             }
             (Some(end), content) => end.receive(place, content),
-            (None, SegmentContent::Close | SegmentContent::Reset) => {}
+            (None, SegmentContent::Close) if was_closed_in_order || !self.follows_linux => {}
+            (None, SegmentContent::Reset) => {}
             (None, _) if is_new => return self.post(refusal),
             (None, _) => {}
         }
         if let Some(ConnectionEnd { output, .. }) = self.ends.get_mut(&to.other()) {
             if output.on_the_way.keys().next() == Some(&place) {
-                output.repetition = None;
+                output.retransmission.stop();
             }
             output.on_the_way.remove(&place);
+            if self.follows_linux {
+                // The sender's next timer may now be due long before the one that it waits for.
+                wake(&mut self.kernel(to.peer).task);
+            }
         }
         [to, to.other()].into_iter().for_each(|it| self.forget_if_done(it));
+    }
+
+    fn is_backlog_full(&mut self, node: NodeId, at: SocketAddrV4) -> bool {
+        let mut ports = self.kernel(node).ports.iter();
+        ports.any(|(address, port)| reaches(at, address) && port.backlog.len() > BACKLOG)
+    }
+
+    /// Stops listening, and resets the connections that the program has not accepted.
+    pub(crate) fn close_port(&mut self, node: NodeId, address: SocketAddrV4) {
+        let port = self.kernel(node).ports.remove(&address);
+        for id in port.into_iter().flat_map(|port| port.backlog) {
+            self.ends.entry(id).and_modify(|end| end.resets_on_close = true);
+            self.close(id);
+        }
     }
 
     fn accept(&mut self, id: EndId, addresses: [SocketAddrV4; 2]) {
@@ -223,42 +294,56 @@ impl Kernels {
                 None => self.reset(end),
             }
         }
-        if self.kernel(node).next_keep_alive <= now {
-            self.kernel(node).next_keep_alive = now + KEEP_ALIVE;
-            self.keep_alive(node);
-        }
-        let kernel = self.running.get_mut(&node).expect("the host has checked that it runs");
-        let resets = kernel.resets.iter().filter_map(|it| it.1);
-        let mut next = resets.fold(kernel.next_keep_alive, Time::min);
-        for (id, ConnectionEnd { output, .. }) in &mut self.ends {
-            if id.node != node || output.on_the_way.is_empty() {
-                continue;
-            }
-            let (at, wait) = output.repetition.get_or_insert((now + PATIENCE[0], PATIENCE[0]));
-            if *at <= now {
-                *wait = PATIENCE[1].min(*wait * 2);
-                *at = now + *wait;
-                for (place, content) in output.on_the_way.clone() {
-                    kernel.outbox.push_back(Segment {
-                        to: id.other(),
-                        place: Some(place),
-                        content,
-                    });
-                }
-            }
-            next = next.min(*at);
-        }
-        next
+        let probes = if self.follows_linux { Time::NEVER } else { self.probe_half_open(node, now) };
+        let timers = self.run_timers(node, now);
+        let resets = self.kernel(node).resets.iter().filter_map(|it| it.1);
+        resets.fold(probes.min(timers), Time::min)
     }
 
-    /// An answer changes only a connection that is half open, so no other one asks.
-    fn keep_alive(&mut self, node: NodeId) {
-        let open = self.ends.iter().filter(|(id, end)| {
-            id.node == node && end.error.is_none() && end.output.on_the_way.is_empty()
-        });
-        let lost = open.map(|(id, _)| id.other()).filter(|it| !self.ends.contains_key(it));
-        for to in Vec::from_iter(lost) {
-            self.post(Segment { to, place: None, content: SegmentContent::KeepAlive });
+    /// Retransmits, probes and times out a node's connections. Returns when the next one is due.
+    fn run_timers(&mut self, node: NodeId, now: Time) -> Time {
+        let kernel = self.running.get_mut(&node).expect("the host has checked that it runs");
+        let mut next = Time::NEVER;
+        let mut timed_out = Vec::new();
+        let own = self.ends.iter_mut().filter(|(id, end)| id.node == node && end.error.is_none());
+        for (id, end) in own {
+            let is_idle = end.output.on_the_way.is_empty();
+            let (action, due) = if !is_idle {
+                let backoff = match (self.follows_linux, end.is_established) {
+                    (true, true) => Backoff::ESTABLISHED,
+                    (true, false) => Backoff::CONNECTING,
+                    (false, _) => ENDLESS_BACKOFF,
+                };
+                let timer = &mut end.output.retransmission;
+                (timer.poll_backoff(now, backoff), timer.due)
+            } else if self.follows_linux && !end.is_established {
+                // The request has arrived, but not its answer. Linux would repeat the request.
+                (end.probe_timer.poll_backoff(now, Backoff::CONNECTING), end.probe_timer.due)
+            } else if self.follows_linux && let Some(probing) = end.probing() {
+                (end.probe_timer.poll_keep_alive(now, probing), end.probe_timer.due)
+            } else {
+                continue;
+            };
+            let mut send = |place, content| {
+                kernel.outbox.push_back(Segment { to: id.other(), place, content });
+            };
+            match action {
+                TimerAction::Wait => {}
+                TimerAction::Send if is_idle => send(None, SegmentContent::KeepAlive),
+                TimerAction::Send => {
+                    for (place, content) in &end.output.on_the_way {
+                        send(Some(*place), content.clone());
+                    }
+                }
+                TimerAction::GiveUp => {
+                    end.fail(StreamError::TimedOut);
+                    timed_out.push(*id);
+                    continue;
+                }
+            }
+            next = next.min(due.unwrap_or(Time::NEVER));
         }
+        timed_out.into_iter().for_each(|id| self.forget_if_done(id));
+        next
     }
 }

@@ -38,6 +38,8 @@ pub enum SegmentContent {
     Reset,
     /// Asks whether the receiver still knows the connection.
     KeepAlive,
+    /// A reset that comes from the network, as from a proxy or a firewall.
+    Broken,
 }
 
 /// A message of a connection.
@@ -62,7 +64,7 @@ impl Segment {
             SegmentContent::Accept => "accept",
             SegmentContent::Data(_) => "data",
             SegmentContent::Close => "close",
-            SegmentContent::Reset => "reset",
+            SegmentContent::Reset | SegmentContent::Broken => "reset",
             SegmentContent::KeepAlive => "keep-alive",
         })
     }

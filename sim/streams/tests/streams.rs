@@ -1,10 +1,10 @@
 //! What two programs see of a connection under each fault.
 
 use labrpc::sim::{
-    DurationRange, EventTime, NetConditions, Observed, Observer, Setup, SimCommand, SimHandle, View,
+    DurationRange, EventTime, NetConditions, Observed, Observer, RunLimits, Setup, SimCommand, SimDuration, SimHandle, View,
 };
 use labrpc::{Env, NodeId, lock};
-use sim_streams::internal::{ByteStream, StreamError, StreamHost, StreamNetwork};
+use sim_streams::internal::{ByteStream, KeepAlive, StreamError, StreamHost, StreamNetwork};
 use std::future::poll_fn;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -77,7 +77,16 @@ impl Dialler {
 }
 
 fn as_client<F: Future<Output = ()> + Send + 'static>(seed: u64, test: fn(Dialler) -> F) {
-    let (network, has_ended) = (StreamNetwork::default(), Arc::new(Mutex::new(false)));
+    let network = StreamNetwork::default();
+    network.follow_linux();
+    on_network(network, seed, test);
+}
+
+fn on_network<F>(network: StreamNetwork, seed: u64, test: fn(Dialler) -> F)
+where
+    F: Future<Output = ()> + Send + 'static,
+{
+    let has_ended = Arc::new(Mutex::new(false));
     let (observer, end) = (Box::new(Crashes(network.clone())), has_ended.clone());
     let main = move |sim: SimHandle| async move {
         let handle = sim.clone();
@@ -96,9 +105,10 @@ fn as_client<F: Future<Output = ()> + Send + 'static>(seed: u64, test: fn(Dialle
             sim.add_node(node, Default::default(), boot.clone());
             sim.execute(SimCommand::Boot { node });
         }
-        sim.sleep(Duration::from_secs(300)).await;
+        sim.sleep(Duration::from_secs(3_000)).await;
     };
-    let (net, limits) = Default::default();
+    let net = NetConditions::default();
+    let limits = RunLimits { time: SimDuration::secs(3_600), ..RunLimits::default() };
     let run = move || {
         labrpc::sim::run(Setup { seed, schedule: seed, net, limits, observer }, main).outcome
     };
@@ -158,9 +168,9 @@ fn a_writer_waits_for_a_peer_that_does_not_read() {
 }
 
 #[test]
-fn a_writer_learns_at_once_that_its_peer_has_closed() {
+fn in_an_old_plan_a_write_to_a_closed_peer_is_reset_at_once() {
     for seed in 0..20 {
-        as_client(seed, |it| async move {
+        on_network(StreamNetwork::default(), seed, |it| async move {
             let listener = it.host.listen("0.0.0.0:5".parse().unwrap()).unwrap();
             let stream = it.dial("10.0.0.2:5").await.unwrap();
             drop(listener);
@@ -188,8 +198,8 @@ fn the_machine_of_a_killed_process_closes_resets_and_refuses_at_once() {
 }
 
 #[test]
-fn after_a_power_failure_a_connection_is_half_open_until_a_segment_reaches_the_next_boot() {
-    as_client(0, |it| async move {
+fn an_old_plan_probes_a_half_open_connection_without_being_asked() {
+    on_network(StreamNetwork::default(), 0, |it| async move {
         let (idle, busy) = (it.dial(ECHO).await.unwrap(), it.dial(ECHO).await.unwrap());
         it.sim.execute(SimCommand::Crash { node: SERVER, power: true });
         for _ in 0..4 {
@@ -221,5 +231,123 @@ fn an_address_reaches_only_its_listener() {
         it.env.sleep(Duration::from_secs(1)).await;
         assert!(it.dial(LOCAL).await.is_ok());
         assert_eq!(it.dial("127.0.0.2:5").await.err(), Some(StreamError::Refused));
+    });
+}
+
+const SECOND: Duration = Duration::from_secs(1);
+
+fn keep_alive_as_in_go(options: &mut KeepAlive) {
+    *options = KeepAlive { is_enabled: true, idle: 15 * SECOND, interval: 15 * SECOND, probes: 9 };
+}
+
+fn is_silent(stream: &ByteStream) -> bool {
+    stream.poll_readable(&std::task::Context::from_waker(std::task::Waker::noop())).is_pending()
+}
+
+#[test]
+fn only_keep_alive_or_a_write_reveals_a_half_open_connection() {
+    as_client(0, |it| async move {
+        let plain = it.dial(ECHO).await.unwrap();
+        let probing = it.dial(ECHO).await.unwrap();
+        probing.set_keep_alive(keep_alive_as_in_go);
+        it.env.sleep(600 * SECOND).await;
+        assert!(is_silent(&probing), "a live peer answers the probes");
+
+        it.sim.execute(SimCommand::Crash { node: SERVER, power: true });
+        it.sim.execute(SimCommand::Boot { node: SERVER });
+        assert!(matches!(it.timed(read(&probing)).await, (Err(StreamError::Reset), 0..=15)));
+        it.env.sleep(600 * SECOND).await;
+        assert!(is_silent(&plain));
+        write(&plain, b"x").await.unwrap();
+        assert_eq!(it.timed(read(&plain)).await, (Err(StreamError::Reset), 0));
+    });
+}
+
+#[test]
+fn connections_to_a_silent_machine_time_out_as_on_linux() {
+    as_client(0, |it| async move {
+        let idle = it.dial(ECHO).await.unwrap();
+        let busy = it.dial(ECHO).await.unwrap();
+        it.sim.execute(SimCommand::Crash { node: SERVER, power: true });
+        idle.set_keep_alive(keep_alive_as_in_go);
+        assert_eq!(it.timed(read(&idle)).await, (Err(StreamError::TimedOut), 150));
+        write(&busy, b"x").await.unwrap();
+        assert_eq!(it.timed(read(&busy)).await, (Err(StreamError::TimedOut), 924));
+        assert!(matches!(it.timed(it.dial(ECHO)).await, (Err(StreamError::TimedOut), 127)));
+    });
+}
+
+#[test]
+fn the_network_resets_a_connection_between_live_processes_and_the_error_comes_once() {
+    as_client(0, |it| async move {
+        let stream = it.dial(ECHO).await.unwrap();
+        it.network.set_reset_chance(1_000_000);
+        write(&stream, b"x").await.unwrap();
+        assert_eq!(read(&stream).await, Err(StreamError::Reset));
+        assert_eq!(read(&stream).await, Ok(Vec::new()));
+        assert_eq!(write(&stream, b"x").await, Err(StreamError::BrokenPipe));
+    });
+}
+
+#[test]
+fn the_second_write_after_the_peers_close_is_a_broken_pipe() {
+    as_client(0, |it| async move {
+        let stream = it.dial(RUDE).await.unwrap();
+        assert_eq!(read(&stream).await, Ok(Vec::new()));
+        write(&stream, b"x").await.unwrap();
+        it.env.sleep(SECOND).await;
+        assert_eq!(write(&stream, b"x").await, Err(StreamError::BrokenPipe));
+    });
+}
+
+#[test]
+fn a_close_without_lingering_and_a_closed_listener_reset_their_peers() {
+    as_client(0, |it| async move {
+        let listener = it.host.listen("0.0.0.0:5".parse().unwrap()).unwrap();
+        let accepted = it.dial("10.0.0.2:5").await.unwrap();
+        let waiting = it.dial("10.0.0.2:5").await.unwrap();
+        poll_fn(|context| listener.poll_accept(context)).await.set_reset_on_close(true);
+        assert_eq!(read(&accepted).await, Err(StreamError::Reset));
+        drop(listener);
+        assert_eq!(read(&waiting).await, Err(StreamError::Reset));
+    });
+}
+
+#[test]
+fn a_listener_with_a_full_backlog_ignores_new_connections() {
+    as_client(0, |it| async move {
+        let mut waiting = Vec::new();
+        for _ in 0..=4_096 {
+            waiting.push(it.dial(DEAF).await.unwrap());
+        }
+        assert_eq!(it.dial(DEAF).await.err(), Some(StreamError::TimedOut));
+    });
+}
+
+#[test]
+fn a_blocked_writer_and_a_half_close_notice_a_reboot_without_keep_alive() {
+    as_client(0, |it| async move {
+        let blocked = it.dial(DEAF).await.unwrap();
+        let closing = it.dial(DEAF).await.unwrap();
+        write(&blocked, &vec![0; 128 << 10]).await.unwrap();
+        it.env.sleep(SECOND).await;
+        it.sim.execute(SimCommand::Crash { node: SERVER, power: true });
+        it.sim.execute(SimCommand::Boot { node: SERVER });
+        assert_eq!(write(&blocked, b"x").await, Err(StreamError::Reset));
+        closing.shut_down_writing();
+        assert_eq!(read(&closing).await, Err(StreamError::Reset));
+    });
+}
+
+#[test]
+fn the_close_of_a_killed_process_arrives_after_a_partition() {
+    as_client(0, |it| async move {
+        let stream = it.dial(ECHO).await.unwrap();
+        it.sim.execute(SimCommand::Link { from: SERVER, to: CLIENT, up: false });
+        it.sim.execute(SimCommand::Crash { node: SERVER, power: false });
+        it.env.sleep(5 * SECOND).await;
+        assert!(is_silent(&stream));
+        it.sim.execute(SimCommand::Link { from: SERVER, to: CLIENT, up: true });
+        assert_eq!(it.timed(read(&stream)).await, (Ok(Vec::new()), 0));
     });
 }

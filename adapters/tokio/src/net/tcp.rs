@@ -3,7 +3,7 @@
 use crate::machine::BootMachine;
 use labrpc::NodeId;
 use sim_streams::internal::{
-    ByteStream, Ipv4Addr, SocketAddrV4, StreamError, StreamHost, StreamListener, address_of,
+    ByteStream, Ipv4Addr, KeepAlive, SocketAddrV4, StreamError, StreamHost, StreamListener, address_of,
     host_name,
 };
 use std::future::poll_fn;
@@ -13,12 +13,14 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 fn io_error(error: StreamError) -> io::Error {
     io::Error::from(match error {
         StreamError::Refused => ErrorKind::ConnectionRefused,
         StreamError::Reset => ErrorKind::ConnectionReset,
+        StreamError::TimedOut => ErrorKind::TimedOut,
         StreamError::BrokenPipe => ErrorKind::BrokenPipe,
         StreamError::Unreachable => ErrorKind::HostUnreachable,
         StreamError::AddressInUse => ErrorKind::AddrInUse,
@@ -116,10 +118,11 @@ impl TcpStream {
         Ok(TcpStream { machine: machine.clone(), bytes, addresses })
     }
 
-    /// Connects to an address such as `s1:80`. Waits as long as that machine does not answer.
+    /// Connects to an address such as `s1:80`.
     ///
     /// # Errors
-    /// If the address is invalid or outside the simulation, or if nothing listens at it.
+    /// If the address is invalid or outside the simulation, if nothing listens at it, or if that
+    /// machine does not answer for 127 seconds.
     pub async fn connect(address: impl ToString) -> io::Result<TcpStream> {
         let machine = BootMachine::current();
         let (streams, to) = resolve(&machine, &address.to_string())?;
@@ -129,6 +132,21 @@ impl TcpStream {
             TcpStream::new(&machine, bytes)
         };
         machine.run(dial).await
+    }
+
+    /// Turns on TCP keep-alive, which a real service does through `socket2`. After `idle` without
+    /// traffic, the stream probes its peer every `interval`, and fails if `probes` go unanswered.
+    ///
+    /// # Errors
+    /// If a time is not between 1 and 32,767 seconds, or `probes` not between 1 and 127.
+    pub fn set_keepalive(&self, idle: Duration, interval: Duration, probes: u32) -> io::Result<()> {
+        let is_valid = |time: Duration| (1..=32_767).contains(&time.as_secs());
+        if !(is_valid(idle) && is_valid(interval) && (1..=127).contains(&probes)) {
+            return Err(ErrorKind::InvalidInput.into());
+        }
+        let options = KeepAlive { is_enabled: true, idle, interval, probes };
+        self.bytes.set_keep_alive(|it| *it = options);
+        Ok(())
     }
 
     /// The address of this end. Never fails.

@@ -12,8 +12,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use timeline::text::printable;
 
-/// How long the last client repeats an operation.
-const RECOVERY: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(500);
 /// The values of the last client have numbers from here on, which no plan reaches.
 const FINAL_VALUES: u64 = 1_000_000;
@@ -148,7 +146,8 @@ impl ServerClient {
         key: &str,
         values: &mut std::ops::RangeFrom<u64>,
     ) -> Result<(), String> {
-        let deadline = self.env.now() + RECOVERY;
+        let recovery = self.load.recovery;
+        let deadline = self.env.now() + recovery;
         loop {
             let mut result = Ok(());
             for (name, value) in names.iter().zip(&mut *values) {
@@ -158,7 +157,7 @@ impl ServerClient {
             let Err((name, why)) = result else { return Ok(()) };
             if self.env.now() >= deadline {
                 return Err(format!(
-                    "while no fault is active, `{name}` fails for {RECOVERY:?} at a client whose \
+                    "while no fault is active, `{name}` fails for {recovery:?} at a client whose \
                      first host is {}: {why}",
                     host_name(self.server)
                 ));

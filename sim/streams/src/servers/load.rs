@@ -4,7 +4,9 @@ use super::operation::{APPEND, GET, PUT};
 use super::plans;
 use super::workload::ServerWorkload;
 use crate::host::StreamNetwork;
+use crate::timers::LONGEST_BACKOFF;
 use bytes::Bytes;
+use labrpc::settings::{CONNECTION_RESETS, LINUX_TCP};
 use labrpc::sim::{Observed, View};
 use labrpc::{NodeId, Time, lock};
 use sim_model::checks::CheckInfo;
@@ -12,7 +14,12 @@ use sim_model::plan::Plan;
 use sim_model::system::black_box::Referee;
 use sim_model::system::{CheckFailures, RunChecker};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+/// The time that a system gets to recover when the faults have ended.
+const RECOVERY: Duration = Duration::from_secs(60);
 
 /// The checks of the load, in the terms of one kind of system.
 pub struct LoadChecks {
@@ -28,6 +35,8 @@ pub struct ServerLoad {
     pub(super) checks: LoadChecks,
     pub(super) referee: Arc<dyn Referee>,
     pub(super) state: Mutex<LoadState>,
+    /// How long the last client retries an operation.
+    pub(super) recovery: Duration,
     plan: Arc<Plan>,
     loners: Loners,
 }
@@ -51,13 +60,25 @@ impl ServerLoad {
         let (network, state) = (StreamNetwork::default(), Mutex::default());
         let talkers = workload.servers().filter(|_| workload.servers_talk && workload.nodes > 1);
         let loners = Arc::new(Mutex::new(talkers.collect()));
+        let setting = |name| plan.settings().get(name).copied().unwrap_or(0);
+        let reset_chance = setting(CONNECTION_RESETS.name) as u32;
+        let mut recovery = RECOVERY;
+        if setting(LINUX_TCP.name) == 1 || reset_chance > 0 {
+            network.follow_linux();
+            // After a long outage, TCP itself may wait this long before it tries again.
+            if workload.duration.0 > RECOVERY / 2 {
+                recovery += LONGEST_BACKOFF;
+            }
+        }
+        let start = Time::ZERO + workload.start.0;
         referee.add_checker(Box::new(NetworkWatcher {
             servers: workload.nodes,
-            start: Time::ZERO + workload.start.0,
+            load_time: start..start + workload.duration.0,
+            reset_chance,
             network: network.clone(),
             loners: Arc::clone(&loners),
         }));
-        Arc::new(ServerLoad { network, workload, checks, referee, state, plan, loners })
+        Arc::new(ServerLoad { network, workload, checks, referee, state, recovery, plan, loners })
     }
 
     /// Without `Put` and `Append`, any method of the user may be the one that writes.
@@ -84,10 +105,11 @@ impl ServerLoad {
 /// The servers that have exchanged no data with another one since the load began.
 type Loners = Arc<Mutex<BTreeSet<NodeId>>>;
 
-/// Tells the streams of crashes, and notes which servers talk. It checks nothing.
+/// Tells the streams of crashes and resets, and notes which servers talk. It checks nothing.
 struct NetworkWatcher {
     servers: u32,
-    start: Time,
+    load_time: Range<Time>,
+    reset_chance: u32,
     network: StreamNetwork,
     loners: Loners,
 }
@@ -99,10 +121,14 @@ impl RunChecker for NetworkWatcher {
 
     fn observe(&mut self, now: Time, seen: &Observed<'_>, world: &View<'_>, _: &mut CheckFailures) {
         self.network.observe(seen, world);
+        if self.reset_chance > 0 {
+            let chance = if self.load_time.contains(&now) { self.reset_chance } else { 0 };
+            self.network.set_reset_chance(chance);
+        }
         if let Observed::Delivered { packet } = seen
             && packet.kind.name() == "data"
             && packet.from.max(packet.to).0 <= self.servers
-            && now >= self.start
+            && now >= self.load_time.start
         {
             lock(&self.loners).retain(|it| ![packet.from, packet.to].contains(it));
         }

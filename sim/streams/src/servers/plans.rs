@@ -4,6 +4,7 @@
 use super::operation::{GET, MethodCall, PUT};
 use super::workload::{ServerFault, ServerWorkload};
 use labrpc::Rng;
+use labrpc::settings::{CONNECTION_RESETS, LINUX_TCP};
 use labrpc::sim::{
     CrashTiming, DiskConditions, DurationRange, Effect, NetConditions, RunLimits, SimDuration,
     TRUE_RATE,
@@ -15,7 +16,7 @@ use sim_scenarios::{PlanBuilder, Scenario};
 pub const NO_FAULTS: &str = "no-faults";
 pub const SWARM: &str = "swarm";
 /// The scenarios with one kind of fault. A description names the kinds by the same words.
-const SINGLE_FAULTS: [(ServerFault, &str, &str); 7] = [
+const SINGLE_FAULTS: [(ServerFault, &str, &str); 8] = [
     (ServerFault::Partitions, "partitions", "Cut links between servers, and restore them."),
     (ServerFault::Lossy, "lossy", "Lose and delay packets, which TCP sends again."),
     (ServerFault::Pauses, "pauses", "Stop a server, and continue it later."),
@@ -23,6 +24,7 @@ const SINGLE_FAULTS: [(ServerFault, &str, &str); 7] = [
     (ServerFault::PowerFailures, "power-failures", "The same, but unsynced writes may be lost."),
     (ServerFault::SlowDisks, "slow-disks", "Let the syncs of a server take up to half a second."),
     (ServerFault::Clocks, "clocks", "Let a clock run fast or slow, or jump ahead."),
+    (ServerFault::Resets, "resets", "Reset connections while data is in flight."),
 ];
 
 pub fn scenarios(load: &ServerWorkload, about_swarm: &'static str) -> Vec<Scenario> {
@@ -43,6 +45,7 @@ pub fn draw(load: &ServerWorkload, scenario: &str, seed: u64) -> Plan {
     plan.final_phase.within = SimDuration::secs(1_800);
     plan.limits =
         RunLimits { time: SimDuration::secs(3_600), events_per_ms: 100_000, ..plan.limits };
+    plan.set(LINUX_TCP.name, 1);
     // With a slower sync, more crashes interrupt one.
     plan.disk.sync = DurationRange::millis(1, *rng.pick(&[2, 5, 10]));
     if !load.strict_disk {
@@ -62,6 +65,10 @@ pub fn draw(load: &ServerWorkload, scenario: &str, seed: u64) -> Plan {
     // Each kind has its own times, so faults of different kinds overlap.
     for (kind, name, _) in &kinds {
         plan.sampled.push(format!("faults: {name}"));
+        if *kind == ServerFault::Resets {
+            plan.set(CONNECTION_RESETS.name, *rng.pick(&[2_000, 10_000, 50_000]));
+            continue;
+        }
         let tenth = (end - start) / 10;
         let mut at = start + rng.below(3 * tenth);
         while at < end {
@@ -101,6 +108,7 @@ pub fn check(load: &ServerWorkload, plan: &Plan, operations: &str) -> Result<(),
 pub(crate) fn is_undisturbed(load: &ServerWorkload, plan: &Plan) -> bool {
     let drawn = draw(load, NO_FAULTS, plan.seed);
     (&plan.clients, &plan.script, &plan.faults) == (&drawn.clients, &drawn.script, &drawn.faults)
+        && !plan.settings().contains_key(CONNECTION_RESETS.name)
 }
 
 /// A swarm leaves some operations out and favours others, since some bugs need long series of few.
@@ -167,6 +175,7 @@ fn fault_and_remedy(
             let rate = |ppm| Action::ClockRate { who: who.clone(), ppm };
             (rate(*rng.pick(&[TRUE_RATE / 2, 2 * TRUE_RATE])), rate(TRUE_RATE))
         }
+        ServerFault::Resets => unreachable!("resets are a setting of the whole run"),
     };
     (fault, Some(remedy))
 }

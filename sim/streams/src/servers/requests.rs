@@ -13,6 +13,7 @@ pub fn describe(body: &[u8]) -> Option<String> {
         SegmentContent::Data(bytes) => {
             readable(&bytes).unwrap_or_else(|| format!("{OPAQUE}{} bytes", bytes.len()))
         }
+        SegmentContent::Broken => "the network breaks the connection".into(),
         _ => "TCP".into(),
     })
 }

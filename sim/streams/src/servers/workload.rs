@@ -24,11 +24,13 @@ pub enum ServerFault {
     SlowDisks,
     /// A clock runs fast or slow, or jumps ahead.
     Clocks,
+    /// The network resets connections between running processes, as a proxy or a firewall can.
+    Resets,
 }
 
 pub fn all_faults() -> Vec<ServerFault> {
     use ServerFault::*;
-    vec![Partitions, Lossy, Pauses, Kills, PowerFailures, SlowDisks, Clocks]
+    vec![Partitions, Lossy, Pauses, Kills, PowerFailures, SlowDisks, Clocks, Resets]
 }
 
 pub fn host_name(server: NodeId) -> String {

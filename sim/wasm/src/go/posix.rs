@@ -13,8 +13,9 @@ const ADDED: [(&str, &str); 3] = [
     ("net/shardlab.go", include_str!("../../posix/net.go.in")),
 ];
 
-const OPTIONS_SUCCEED: &[Patch] =
-    &[("return syscall.ENOPROTOOPT", "_ = syscall.ENOPROTOOPT; return nil")];
+const OPTIONS_SUCCEED: Patch =
+    ("return syscall.ENOPROTOOPT", "_ = syscall.ENOPROTOOPT; return nil");
+const OWN_KEEP_ALIVE: Patch = ("func setKeepAlive", "func wasiSetKeepAlive");
 
 const PATCHES: &[(&str, &[Patch])] = &[
     // No signal arrives, and the loop that waits for one would never let the program rest.
@@ -54,8 +55,8 @@ const PATCHES: &[(&str, &[Patch])] = &[
         "net/interface_stub.go",
         &[("func interfaceTable(", "func _("), ("func interfaceAddrTable(", "func _(")],
     ),
-    ("net/sockopt_fake.go net/sockopt_stub.go", OPTIONS_SUCCEED),
-    ("net/tcpsockopt_stub.go", OPTIONS_SUCCEED),
+    ("net/sockopt_fake.go net/sockopt_stub.go", &[OPTIONS_SUCCEED, OWN_KEEP_ALIVE, ("func setLinger(", "func wasiSetLinger(")]),
+    ("net/tcpsockopt_stub.go", &[OPTIONS_SUCCEED, OWN_KEEP_ALIVE]),
 ];
 
 /// The new content of files in `src` of this root of Go.

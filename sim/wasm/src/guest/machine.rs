@@ -109,6 +109,9 @@ pub(super) fn define_sockets(linker: &mut Linker<GuestHost>) -> Result<()> {
             let word = |it: SocketAddrV4| u64::from(it.ip().to_bits()) | u64::from(it.port()) << 32;
             memory.put_words(out, host.sockets.addresses(socket)?.map(word))
         }
+        set_socket_option(socket: u32, level: u32, name: u32, value: u32) {
+            host.sockets.set_option(socket, (level, name), value)
+        }
         outcome(pending: u32) { host.sockets.outcome(pending).await }
     }
     define! { linker, WASI, host, memory;

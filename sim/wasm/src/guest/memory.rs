@@ -26,6 +26,7 @@ pub enum Errno {
     NotDirectory = 54,
     NotEmpty = 55,
     BrokenPipe = 64,
+    TimedOut = 73,
     NotCapable = 76,
 }
 

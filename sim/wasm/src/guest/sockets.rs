@@ -8,10 +8,18 @@ use std::future::poll_fn;
 use std::ops::Range;
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker, ready};
+use std::time::Duration;
 
 pub(super) const SOCKETS: Range<u32> = 1024..3072;
 /// The type of such a file in WASI.
 pub(super) const SOCKET: u64 = 6;
+
+// The level and the number of socket options on Linux.
+const SO_KEEPALIVE: (u32, u32) = (1, 9);
+const SO_LINGER: (u32, u32) = (1, 13);
+const TCP_KEEPIDLE: (u32, u32) = (6, 4);
+const TCP_KEEPINTVL: (u32, u32) = (6, 5);
+const TCP_KEEPCNT: (u32, u32) = (6, 6);
 
 pub(super) enum Pollable {
     Listener(StreamListener),
@@ -28,6 +36,7 @@ impl From<StreamError> for Errno {
         match error {
             StreamError::Refused => Errno::ConnectionRefused,
             StreamError::Reset => Errno::ConnectionReset,
+            StreamError::TimedOut => Errno::TimedOut,
             StreamError::BrokenPipe => Errno::BrokenPipe,
             StreamError::Unreachable => Errno::NetworkUnreachable,
             StreamError::AddressInUse => Errno::AddressInUse,
@@ -86,6 +95,25 @@ impl GuestSockets {
 
     pub(super) fn write(&self, socket: u32, bytes: &[u8]) -> WasiResult<usize> {
         self.stream(socket).and_then(|it| at_once(|context| it.poll_write(context, bytes)))
+    }
+
+    /// Sets a keep-alive option or the linger time of a connection. Other options have no effect.
+    pub(super) fn set_option(&self, socket: u32, option: (u32, u32), value: u32) -> WasiResult {
+        let Ok(stream) = self.stream(socket) else { return Ok(()) };
+        let seconds = Duration::from_secs(value.into());
+        let mut result = Ok(());
+        match option {
+            SO_LINGER => stream.set_reset_on_close(value == 0),
+            SO_KEEPALIVE => stream.set_keep_alive(|it| it.is_enabled = value != 0),
+            TCP_KEEPIDLE | TCP_KEEPINTVL | TCP_KEEPCNT => stream.set_keep_alive(|it| match (option, value) {
+                (TCP_KEEPIDLE, 1..=32_767) => it.idle = seconds,
+                (TCP_KEEPINTVL, 1..=32_767) => it.interval = seconds,
+                (TCP_KEEPCNT, 1..=127) => it.probes = value,
+                _ => result = Err(Errno::Invalid),
+            }),
+            _ => {}
+        }
+        result
     }
 
     /// Bit 0 of `directions` is reading, and bit 1 is writing.

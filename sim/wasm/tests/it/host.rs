@@ -39,8 +39,10 @@ fn probe(mode: &str, seed: u64, commands: Vec<SimCommand>) -> Option<Vec<String>
         };
         Box::pin(async move {
             let failure = if setup.arguments[0].starts_with("server-") {
+                let network = StreamNetwork::default();
+                network.follow_linux();
                 let machine = GuestMachine {
-                    streams: StreamNetwork::default().attach(&env),
+                    streams: network.attach(&env),
                     hosts: Vec::new(),
                     files: vec![("etc/state".into(), "initial".into())],
                     has_typical_disk: setup.arguments[0] == "server-pages",
@@ -155,6 +157,13 @@ fn the_sockets_of_a_server_have_names_deadlines_and_errors() {
         "shardlab simulates only TCP",
     ];
     expect("server-sockets", vec![], &lines);
+}
+
+#[test]
+fn the_keep_alive_and_linger_options_of_a_server_take_effect() {
+    let lines = ["<nil>", "write: broken pipe", "read: connection reset by peer"];
+    let jump = SimCommand::ClockJump { node: NODE, by: SimDuration::secs(60) };
+    expect("server-options", vec![jump], &lines);
 }
 
 #[test]

@@ -18,6 +18,7 @@ import (
 var partsForLinux = map[string]func(){
 	"process": process, "listing": listing, "locks": locks, "mapping": mapping,
 	"server-sync": syncs, "server-sockets": sockets, "server-state": state, "server-pages": pages,
+	"server-options": socketOptions,
 }
 
 func process() {
@@ -119,4 +120,27 @@ func sockets() {
 		_, err := net.DialTimeout(target[0], target[1], time.Second)
 		fmt.Println(errors.Unwrap(err))
 	}
+}
+
+// The peer forgets a closed connection after a minute, which only a keep-alive probe reveals.
+func socketOptions() {
+	listener, _ := net.Listen("tcp", ":80")
+	var streams []net.Conn
+	for _, keepAlive := range []time.Duration{-1, time.Second} {
+		stream, _ := (&net.Dialer{KeepAlive: keepAlive}).Dial("tcp", "n1:80")
+		accepted, _ := listener.Accept()
+		accepted.Close()
+		streams = append(streams, stream)
+	}
+	time.Sleep(68 * time.Second)
+	for _, stream := range streams {
+		_, err := stream.Write([]byte("x"))
+		fmt.Println(errors.Unwrap(err))
+	}
+	stream, _ := net.Dial("tcp", "n1:80")
+	accepted, _ := listener.Accept()
+	accepted.(*net.TCPConn).SetLinger(0)
+	accepted.Close()
+	_, err := stream.Read(make([]byte, 1))
+	fmt.Println(errors.Unwrap(err))
 }
