@@ -4,7 +4,7 @@
 use super::search::{Edit, SpecEdit};
 use crate::internal::RunSpec;
 use crate::plan::{Knobs, SETTINGS};
-use labrpc::settings::FILE_SYSTEM;
+use labrpc::settings::{FILE_SYSTEM, LINUX_TCP};
 use labrpc::sim::{DiskConditions, NetConditions};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -24,14 +24,15 @@ pub(super) fn knobs() -> Vec<Edit> {
 
 /// Edits that reset all settings, then each of the laboratory, then each of the system.
 ///
-/// The file system stays, because a flat disk can lose files in ways that a real one cannot. A plan
-/// that was shrunk on a flat disk might therefore still fail after the bug is fixed.
+/// The models of the file system and of TCP stay, because the ones without these settings can fail
+/// in ways that Linux cannot. A plan shrunk with them might still fail after the bug is fixed.
 pub(super) fn settings(spec: &RunSpec) -> Vec<SpecEdit> {
+    let stays = |name: &str| [FILE_SYSTEM.name, LINUX_TCP.name].contains(&name);
     let own = spec.settings.keys().filter(|name| name.contains('.')).cloned();
     let names = SETTINGS.iter().map(|it| it.name.to_string()).chain(own);
-    let names = names.filter(|name| name != FILE_SYSTEM.name);
+    let names = names.filter(|name| !stays(name));
     let each = names.map(|name| -> SpecEdit { Box::new(move |it| _ = it.settings.remove(&name)) });
-    let all: SpecEdit = Box::new(|it| it.settings.retain(|name, _| name == FILE_SYSTEM.name));
+    let all: SpecEdit = Box::new(move |it| it.settings.retain(|name, _| stays(name)));
     [all].into_iter().chain(each).collect()
 }
 
@@ -139,14 +140,15 @@ mod tests {
     }
 
     #[test]
-    fn no_edit_drops_the_file_system() {
+    fn no_edit_drops_the_file_system_or_the_model_of_tcp() {
         let mut spec = RunSpec::default();
         spec.set(FILE_SYSTEM.name, 1);
+        spec.set(LINUX_TCP.name, 1);
         spec.set("page_items", 1);
         for edit in settings(&spec) {
             edit(&mut spec);
         }
-        assert_eq!(Vec::from_iter(spec.settings.into_keys()), [FILE_SYSTEM.name]);
+        assert_eq!(Vec::from_iter(spec.settings.into_keys()), [FILE_SYSTEM.name, LINUX_TCP.name]);
     }
 
     #[test]

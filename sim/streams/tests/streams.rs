@@ -343,11 +343,13 @@ fn a_blocked_writer_and_a_half_close_notice_a_reboot_without_keep_alive() {
 fn the_close_of_a_killed_process_arrives_after_a_partition() {
     as_client(0, |it| async move {
         let stream = it.dial(ECHO).await.unwrap();
-        it.sim.execute(SimCommand::Link { from: SERVER, to: CLIENT, up: false });
+        let from = [SERVER].into_iter().collect();
+        let to = [CLIENT].into_iter().collect();
+        it.sim.execute(SimCommand::Cut { from, to });
         it.sim.execute(SimCommand::Crash { node: SERVER, power: false });
         it.env.sleep(5 * SECOND).await;
         assert!(is_silent(&stream));
-        it.sim.execute(SimCommand::Link { from: SERVER, to: CLIENT, up: true });
+        it.sim.execute(SimCommand::Heal { from, to });
         assert_eq!(it.timed(read(&stream)).await, (Ok(Vec::new()), 0));
     });
 }
