@@ -93,7 +93,8 @@ impl<C: Clone + Send + 'static> BlackBox for TokioSystem<C> {
     }
 
     fn begin(&self, plan: Arc<Plan>, referee: Arc<dyn Referee>) -> Arc<dyn BlackBoxRun> {
-        let (start, bug) = ("the start of the load", plan.bug.clone());
+        let start = "the start of the load";
+        let bug = plan.bug.clone();
         let checks = LoadChecks { availability: AVAILABILITY, real_work: REAL_WORK, start };
         let load = ServerLoad::begin(self.workload.clone(), checks, plan, referee.clone());
         Arc::new(TokioRun { system: self.clone(), load, referee, bug })
@@ -145,7 +146,8 @@ impl<C: Clone + Send + 'static> TokioRun<C> {
     }
 
     fn new_client(&self, env: Env, number: u32, server: Option<NodeId>) -> ServerClient {
-        let (code, runtime) = (self.system.client.clone(), self.runtime(&env));
+        let code = self.system.client.clone();
+        let runtime = self.runtime(&env);
         runtime.set_resting(true);
         let caller = Arc::new(TokioClient { code, runtime, connected: Arc::default() });
         ServerClient::new(self.load.clone(), caller, env, number, server)
@@ -154,7 +156,8 @@ impl<C: Clone + Send + 'static> TokioRun<C> {
 
 impl<C: Clone + Send + 'static> BlackBoxRun for TokioRun<C> {
     fn boot(self: Arc<Self>, env: Env) -> Result<Option<LeaderProbe>, String> {
-        let (id, hosts) = (env.id(), self.system.workload.servers().map(host_name).collect());
+        let id = env.id();
+        let hosts = self.system.workload.servers().map(host_name).collect();
         let node = ServiceNode { index: id.0 as usize - 1, hosts, bug: self.bug.clone() };
         self.runtime(&env).spawn(async move {
             let detail = match (self.system.serve)(node).await {

@@ -67,7 +67,8 @@ fn the_store_of_each_release_still_runs() {
 #[test]
 fn servers_that_nobody_reaches_or_that_exit_do_not_pass() {
     let Some(home) = copy_of_store() else { return };
-    let (home, run) = (home.path(), "replay no-faults");
+    let home = home.path();
+    let run = "replay no-faults";
     edit(home, "shardlab.toml", "\":8080\"", "\"localhost:8080\"");
     lab(home, run, 1, &["VIOLATED availability", "connection refused"]);
     edit(home, "shardlab.toml", "localhost:8080", "s1:8080");
@@ -147,10 +148,8 @@ func (Client) Hang(context.Context, string, string) (string, error) { select {} 
 #[test]
 fn each_kind_of_operation_is_checked() {
     let Some(home) = copy_of_store() else { return };
-    let (home, run) = (
-        home.path(),
-        "replay no-faults --disable audit --disable availability --disable real-work",
-    );
+    let home = home.path();
+    let run = "replay no-faults --disable audit --disable availability --disable real-work";
     std::fs::write(home.join("my store/client/client.go"), CLIENT_WITHOUT_SERVER).unwrap();
     std::fs::write(home.join("my store/main.go"), SERVER_WITH_BUSY_LOOP).unwrap();
     edit(home, "shardlab.toml", "[server]", "[server]\nhead_start = '1s'");

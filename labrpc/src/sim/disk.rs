@@ -54,7 +54,8 @@ impl Patch {
     fn apply(&self, content: &mut Vec<u8>) {
         match self {
             Patch::Write { offset, bytes } => {
-                let (start, end) = (*offset as usize, *offset as usize + bytes.len());
+                let start = *offset as usize;
+                let end = *offset as usize + bytes.len();
                 if content.len() == start {
                     content.extend_from_slice(bytes);
                     return;
@@ -414,7 +415,8 @@ impl SimDisk {
             let in_use = directories.inodes_in_use();
             return self.inodes.retain(|id, _| in_use.contains(id));
         }
-        let (current, durable) = (&self.current, &self.durable);
+        let current = &self.current;
+        let durable = &self.durable;
         self.inodes
             .retain(|id, _| current.values().chain(durable.values()).any(|named| named == id));
     }
@@ -535,7 +537,8 @@ impl SimDisk {
         self.durable.0.clear();
         for (name, content) in &image.0 {
             self.next_inode += 1;
-            let (durable, len) = (content.clone(), content.len() as u64);
+            let durable = content.clone();
+            let len = content.len() as u64;
             self.inodes.insert(self.next_inode, Inode { durable, len, ..Inode::default() });
             self.durable.insert(name.clone(), self.next_inode);
         }

@@ -366,7 +366,8 @@ impl SimHandle {
     /// If `env` belongs to a node of the `net` backend.
     #[doc(hidden)]
     pub fn remark_from(&self, env: &Env, remark: &dyn Any) -> bool {
-        let (boot_id, mut world) = (env.sim_boot_id(), self.env.shared.lock());
+        let boot_id = env.sim_boot_id();
+        let mut world = self.env.shared.lock();
         let is_running = world.is_running(boot_id);
         if is_running {
             world.record_aside(&mut |hook, stamp| hook.remarked(stamp, boot_id.node, remark));

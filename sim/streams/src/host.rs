@@ -43,7 +43,8 @@ impl StreamNetwork {
 
     /// Call this once in each boot. The streams then receive all one-way messages of the node.
     pub fn attach(&self, env: &Env) -> StreamHost {
-        let (now, splits) = (env.now(), Arc::new(Mutex::new(env.rng("split reads"))));
+        let now = env.now();
+        let splits = Arc::new(Mutex::new(env.rng("split reads")));
         lock(&self.0).boot(env.id(), env.boot(), now);
         let host = StreamHost { network: self.clone(), env: env.clone(), splits };
         env.spawn(host.clone().serve());
@@ -123,7 +124,8 @@ impl StreamHost {
     }
 
     async fn serve(self) {
-        let (node, mut timer) = (self.env.id(), self.env.sleep_until(Time::NEVER));
+        let node = self.env.id();
+        let mut timer = self.env.sleep_until(Time::NEVER);
         let mut resets = self.env.rng("connection resets");
         poll_fn(|context| {
             loop {
@@ -168,7 +170,8 @@ impl StreamListener {
     /// Takes the oldest connection.
     pub fn poll_accept(&self, context: &Context<'_>) -> Poll<ByteStream> {
         ready!(self.poll_ready(context));
-        let (node, port) = (self.host.env.id(), self.address);
+        let node = self.host.env.id();
+        let port = self.address;
         let id = self.host.with(|it| it.kernel(node).ports.get_mut(&port)?.backlog.pop_front());
         Poll::Ready(ByteStream { host: self.host.clone(), id: id.ok().flatten().expect("ready") })
     }

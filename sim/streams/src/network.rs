@@ -103,7 +103,8 @@ impl Kernels {
 
     /// Returns the port. For port 0, that is a free one.
     pub(crate) fn listen(&mut self, node: NodeId, at: SocketAddrV4) -> Result<u16, StreamError> {
-        let (ip, ports) = (*at.ip(), &mut self.kernel(node).ports);
+        let ip = *at.ip();
+        let ports = &mut self.kernel(node).ports;
         if !(ip.is_unspecified() || ip.is_loopback() || ip == address_of(node)) {
             return Err(StreamError::AddressNotAvailable);
         }
@@ -124,7 +125,8 @@ impl Kernels {
 
     pub(crate) fn connect(&mut self, node: NodeId, to: SocketAddrV4) -> Result<EndId, StreamError> {
         let ip = if to.ip().is_unspecified() { Ipv4Addr::LOCALHOST } else { *to.ip() };
-        let (to, is_local) = (SocketAddrV4::new(ip, to.port()), ip.is_loopback());
+        let to = SocketAddrV4::new(ip, to.port());
+        let is_local = ip.is_loopback();
         let peer = match ip.to_bits().wrapping_sub(SUBNET.to_bits()) {
             _ if is_local && self.kernel(node).ports.keys().any(|it| reaches(to, it)) => node,
             _ if is_local => {
@@ -274,7 +276,8 @@ impl Kernels {
     }
 
     fn accept(&mut self, id: EndId, addresses: [SocketAddrV4; 2]) {
-        let (at, ports) = (addresses[0], &mut self.kernel(id.node).ports);
+        let at = addresses[0];
+        let ports = &mut self.kernel(id.node).ports;
         let found = ports.iter_mut().find(|(it, _)| reaches(at, it));
         let Some((_, port)) = found else { return };
         port.backlog.push_back(id);
@@ -319,7 +322,9 @@ impl Kernels {
             } else if self.follows_linux && !end.is_established {
                 // The request has arrived, but not its answer. Linux would repeat the request.
                 (end.probe_timer.poll_backoff(now, Backoff::CONNECTING), end.probe_timer.due)
-            } else if self.follows_linux && let Some(probing) = end.probing() {
+            } else if self.follows_linux
+                && let Some(probing) = end.probing()
+            {
                 (end.probe_timer.poll_keep_alive(now, probing), end.probe_timer.due)
             } else {
                 continue;

@@ -1,7 +1,8 @@
 //! What two programs see of a connection under each fault.
 
 use labrpc::sim::{
-    DurationRange, EventTime, NetConditions, Observed, Observer, RunLimits, Setup, SimCommand, SimDuration, SimHandle, View,
+    DurationRange, EventTime, NetConditions, Observed, Observer, RunLimits, Setup, SimCommand,
+    SimDuration, SimHandle, View,
 };
 use labrpc::{Env, NodeId, lock};
 use sim_streams::internal::{ByteStream, KeepAlive, StreamError, StreamHost, StreamNetwork};
@@ -41,7 +42,8 @@ async fn write(stream: &ByteStream, mut bytes: &[u8]) -> Result<(), StreamError>
 
 async fn serve(env: Env, host: StreamHost) {
     let ports = [ECHO, DEAF, LOCAL].map(|it| host.listen(it.parse().unwrap()).unwrap());
-    let (rude, own) = (host.listen(RUDE.parse().unwrap()).unwrap(), env.clone());
+    let rude = host.listen(RUDE.parse().unwrap()).unwrap();
+    let own = env.clone();
     env.spawn(async move {
         let _stream = poll_fn(|context| rude.poll_accept(context)).await;
         own.sleep(Duration::from_millis(2)).await;
@@ -87,11 +89,14 @@ where
     F: Future<Output = ()> + Send + 'static,
 {
     let has_ended = Arc::new(Mutex::new(false));
-    let (observer, end) = (Box::new(Crashes(network.clone())), has_ended.clone());
+    let observer = Box::new(Crashes(network.clone()));
+    let end = has_ended.clone();
     let main = move |sim: SimHandle| async move {
         let handle = sim.clone();
         let boot = Arc::new(move |env: Env| {
-            let (network, sim, end) = (network.clone(), handle.clone(), end.clone());
+            let network = network.clone();
+            let sim = handle.clone();
+            let end = end.clone();
             Box::pin(async move {
                 let host = network.attach(&env);
                 match env.id() {
@@ -120,7 +125,9 @@ where
 fn all_bytes_arrive_once_and_in_order_whatever_the_network_does() {
     for seed in 0..40 {
         as_client(seed, |it| async move {
-            let (delay, drop, duplicate) = (DurationRange::millis(1, 400), 300_000, 200_000);
+            let delay = DurationRange::millis(1, 400);
+            let drop = 300_000;
+            let duplicate = 200_000;
             it.sim.execute(SimCommand::Net(NetConditions {
                 delay,
                 drop,
@@ -128,8 +135,10 @@ fn all_bytes_arrive_once_and_in_order_whatever_the_network_does() {
                 ..Default::default()
             }));
             let sent = Vec::from_iter((0..100_000u32).flat_map(u32::to_le_bytes));
-            let (stream, mut echoed) = (Arc::new(it.dial(ECHO).await.unwrap()), Vec::new());
-            let (writer, bytes) = (stream.clone(), sent.clone());
+            let stream = Arc::new(it.dial(ECHO).await.unwrap());
+            let mut echoed = Vec::new();
+            let writer = stream.clone();
+            let bytes = sent.clone();
             it.env.spawn(async move {
                 write(&writer, &bytes).await.unwrap();
                 writer.shut_down_writing();
@@ -187,7 +196,8 @@ fn in_an_old_plan_a_write_to_a_closed_peer_is_reset_at_once() {
 #[test]
 fn the_machine_of_a_killed_process_closes_resets_and_refuses_at_once() {
     as_client(0, |it| async move {
-        let (idle, unread) = (it.dial(ECHO).await.unwrap(), it.dial(DEAF).await.unwrap());
+        let idle = it.dial(ECHO).await.unwrap();
+        let unread = it.dial(DEAF).await.unwrap();
         write(&unread, b"x").await.unwrap();
         it.env.sleep(Duration::from_secs(1)).await;
         it.sim.execute(SimCommand::Crash { node: SERVER, power: false });
@@ -200,7 +210,8 @@ fn the_machine_of_a_killed_process_closes_resets_and_refuses_at_once() {
 #[test]
 fn an_old_plan_probes_a_half_open_connection_without_being_asked() {
     on_network(StreamNetwork::default(), 0, |it| async move {
-        let (idle, busy) = (it.dial(ECHO).await.unwrap(), it.dial(ECHO).await.unwrap());
+        let idle = it.dial(ECHO).await.unwrap();
+        let busy = it.dial(ECHO).await.unwrap();
         it.sim.execute(SimCommand::Crash { node: SERVER, power: true });
         for _ in 0..4 {
             write(&busy, b"x").await.unwrap();

@@ -75,7 +75,8 @@ impl OpenOptions {
     /// # Errors
     /// If the options contradict each other, or what is at the path.
     pub async fn open(&self, path: impl AsRef<Path>) -> io::Result<File> {
-        let (name, creates) = (name_of(path)?, self.create || self.create_new);
+        let name = name_of(path)?;
+        let creates = self.create || self.create_new;
         let options = OpenOptions { write: self.write || self.append, ..*self };
         let is_invalid = match options.write {
             true => self.append && self.truncate && !self.create_new,
@@ -97,7 +98,8 @@ impl OpenOptions {
                 }
                 _ => {}
             }
-            let (name, machine) = (names::existing(disk, &name)?, BootMachine::current());
+            let name = names::existing(disk, &name)?;
+            let machine = BootMachine::current();
             let id = machine.env.next_id_in_boot();
             lock(&machine.open_files).insert(id, name);
             Ok(File { machine, id, options, position: 0, has_yielded: false })

@@ -43,7 +43,8 @@ pub(super) fn is_directory(name: &str) -> bool {
 
 /// The name of the file or the directory, if there is one.
 pub(super) fn find(disk: &BlockingDisk, name: &str) -> io::Result<Option<String>> {
-    let (all, directory) = (disk.list().map_err(io_error)?, format!("{name}/"));
+    let all = disk.list().map_err(io_error)?;
+    let directory = format!("{name}/");
     if name.is_empty() || all.iter().any(|it| it == name) {
         return Ok(Some(name.into()));
     }

@@ -3,8 +3,8 @@
 use crate::machine::BootMachine;
 use labrpc::NodeId;
 use sim_streams::internal::{
-    ByteStream, Ipv4Addr, KeepAlive, SocketAddrV4, StreamError, StreamHost, StreamListener, address_of,
-    host_name,
+    ByteStream, Ipv4Addr, KeepAlive, SocketAddrV4, StreamError, StreamHost, StreamListener,
+    address_of, host_name,
 };
 use std::future::poll_fn;
 use std::io::{self, ErrorKind};

@@ -163,7 +163,8 @@ fn another_task_can_write_between_two_writes() {
             log.write_u8(letter).await?;
             log.write_u8(letter).await
         };
-        let (one, other) = (tokio::spawn(append(b'a')), tokio::spawn(append(b'b')));
+        let one = tokio::spawn(append(b'a'));
+        let other = tokio::spawn(append(b'b'));
         one.await?.and(other.await?)?;
         Ok(fs::read_to_string("log").await?)
     });

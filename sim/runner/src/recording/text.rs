@@ -146,8 +146,8 @@ pub(super) fn client(report: &ClientReport) -> String {
         }
         ClientReport::StaleRead { call, reply, .. } => {
             let result = Ok(reply.answer.clone());
-            let (call, result) =
-                (describe_call(&call.clone().into()), OperationResult::of(Some(&result)));
+            let call = describe_call(&call.clone().into());
+            let result = OperationResult::of(Some(&result));
             format!("accepts a stale reply to {call}: {result}")
         }
     }

@@ -105,7 +105,8 @@ impl ServerClient {
     }
 
     async fn examine(&mut self) -> Result<(), String> {
-        let (load, mut values) = (self.load.clone(), FINAL_VALUES..);
+        let load = self.load.clone();
+        let mut values = FINAL_VALUES..;
         let ServerLoad { workload, state, .. } = &*load;
         let has = |name: &&str| workload.operations.contains_key(*name);
         let keys = lock(state).keys.clone();

@@ -57,7 +57,8 @@ impl ServerLoad {
         plan: Arc<Plan>,
         referee: Arc<dyn Referee>,
     ) -> Arc<ServerLoad> {
-        let (network, state) = (StreamNetwork::default(), Mutex::default());
+        let network = StreamNetwork::default();
+        let state = Mutex::default();
         let talkers = workload.servers().filter(|_| workload.servers_talk && workload.nodes > 1);
         let loners = Arc::new(Mutex::new(talkers.collect()));
         let setting = |name| plan.settings().get(name).copied().unwrap_or(0);

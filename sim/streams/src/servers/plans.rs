@@ -38,7 +38,8 @@ pub fn scenarios(load: &ServerWorkload, about_swarm: &'static str) -> Vec<Scenar
 }
 
 pub fn draw(load: &ServerWorkload, scenario: &str, seed: u64) -> Plan {
-    let (mut plan, mut rng) = (Plan::new(scenario, seed, load.nodes), Plan::rng(scenario, seed));
+    let mut plan = Plan::new(scenario, seed, load.nodes);
+    let mut rng = Plan::rng(scenario, seed);
     plan.suite.clone_from(&load.name);
     (plan.knobs.noop, plan.final_phase.converge) = (false, false);
     // The last client has a shorter limit for each operation, whose report says more.
@@ -52,7 +53,8 @@ pub fn draw(load: &ServerWorkload, scenario: &str, seed: u64) -> Plan {
         // Each page is a write of its own, so a longer write can still survive in part.
         (plan.disk.keep, plan.disk.tear) = (500_000, 0);
     }
-    let (start, duration) = (load.start.0, load.duration.0);
+    let start = load.start.0;
+    let duration = load.duration.0;
     let (start, end) = (start.as_millis() as u64, (start + duration).as_millis() as u64);
     plan.clients =
         clients(load, &mut Plan::rng(&format!("load of {scenario}"), seed), scenario == SWARM);
@@ -121,7 +123,8 @@ fn clients(load: &ServerWorkload, rng: &mut Rng, is_swarm: bool) -> Vec<Client> 
     }
     let keys = if is_swarm { rng.in_range(1..=load.keys.into()) } else { load.keys.into() };
     let pause = 1_000_000 * u64::from(load.clients) / u64::from(load.rate);
-    let (count, mut values) = ((load.duration.0.as_micros() as u64).div_ceil(pause), 1..);
+    let count = (load.duration.0.as_micros() as u64).div_ceil(pause);
+    let mut values = 1..;
     Vec::from_iter((0..load.clients).map(|nth| {
         let ops = (0..count).zip(&mut values).map(|(_, value)| {
             let op = MethodCall::new(rng.pick(&names).as_str(), rng.below(keys), value);
@@ -142,7 +145,8 @@ fn fault_and_remedy(
 ) -> (Action, Option<Action>) {
     let mut servers = Vec::from_iter((1..=plan.servers).map(Selector::s));
     rng.shuffle(&mut servers);
-    let (who, other) = (servers[0].clone(), servers[servers.len() - 1].clone());
+    let who = servers[0].clone();
+    let other = servers[servers.len() - 1].clone();
     let (fault, remedy) = match kind {
         ServerFault::Partitions if plan.servers > 1 && rng.below(4) == 0 => {
             (Action::Cut { from: who, to: other }, Action::Heal)
@@ -153,8 +157,8 @@ fn fault_and_remedy(
             (Action::Partition(vec![part]), Action::Heal)
         }
         ServerFault::Lossy => {
-            let (delay, drop) =
-                (DurationRange::millis(1, 25), *rng.pick(&[10_000, 50_000, 200_000]));
+            let delay = DurationRange::millis(1, 25);
+            let drop = *rng.pick(&[10_000, 50_000, 200_000]);
             (
                 Action::Net(NetConditions { delay, drop, ..plan.net.clone() }),
                 Action::Net(plan.net.clone()),
@@ -187,8 +191,8 @@ fn crash(who: Selector, power: bool, rng: &mut Rng, millis: u64) -> (Action, Opt
         return (Action::Crash { who: who.clone(), power }, Some(Action::Restart(who)));
     }
     let effect = *rng.pick(&[Effect::Write, Effect::Sync, Effect::Send]);
-    let (nth, edge) =
-        (rng.in_range(1..=8) as u32, *rng.pick(&[CrashTiming::Before, CrashTiming::After]));
+    let nth = rng.in_range(1..=8) as u32;
+    let edge = *rng.pick(&[CrashTiming::Before, CrashTiming::After]);
     let back_after = Some(SimDuration::millis(millis));
     (Action::CrashAt { who, effect, on: String::new(), nth, edge, power, back_after }, None)
 }

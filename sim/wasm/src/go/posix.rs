@@ -55,7 +55,10 @@ const PATCHES: &[(&str, &[Patch])] = &[
         "net/interface_stub.go",
         &[("func interfaceTable(", "func _("), ("func interfaceAddrTable(", "func _(")],
     ),
-    ("net/sockopt_fake.go net/sockopt_stub.go", &[OPTIONS_SUCCEED, OWN_KEEP_ALIVE, ("func setLinger(", "func wasiSetLinger(")]),
+    (
+        "net/sockopt_fake.go net/sockopt_stub.go",
+        &[OPTIONS_SUCCEED, OWN_KEEP_ALIVE, ("func setLinger(", "func wasiSetLinger(")],
+    ),
     ("net/tcpsockopt_stub.go", &[OPTIONS_SUCCEED, OWN_KEEP_ALIVE]),
 ];
 
@@ -80,7 +83,8 @@ fn constants_of_linux(directory: &Path) -> std::io::Result<String> {
         ["syscall_wasip1.go", "tables_wasip1.go", "fs_wasip1.go", "net_wasip1.go", "net_fake.go"];
     let own = String::from_iter(own.into_iter().flat_map(read)) + ADDED[0].1;
     let first_words = own.lines().flat_map(|it| it.split_whitespace().find(|it| *it != "const"));
-    let (known, mut text) = (BTreeSet::from_iter(first_words), "package syscall\n\n".to_owned());
+    let known = BTreeSet::from_iter(first_words);
+    let mut text = "package syscall\n\n".to_owned();
     for line in (read("zerrors_linux_amd64.go")? + &read("zsysnum_linux_amd64.go")?).lines() {
         if let [name, "=", value] = Vec::from_iter(line.split_whitespace())[..]
             && !known.contains(name)

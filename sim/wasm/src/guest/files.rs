@@ -119,7 +119,8 @@ impl GuestFiles {
         } else if !entry.is_readable {
             return Err(Errno::BadDescriptor);
         }
-        let (file, at) = (self.instant.open(&entry.name)?, offset.unwrap_or(entry.position));
+        let file = self.instant.open(&entry.name)?;
+        let at = offset.unwrap_or(entry.position);
         let len = into.len().min(file.size()?.saturating_sub(at) as usize);
         if len > 0 {
             file.read_at(at, &mut into[..len])?;
@@ -130,7 +131,8 @@ impl GuestFiles {
 
     /// Treats the offset as [`read`](Self::read) does.
     pub async fn write(&mut self, file: u32, offset: Option<u64>, bytes: &[u8]) -> WasiResult {
-        let (size, entry) = (self.size(self.name(file)?)?, self.get(file)?);
+        let size = self.size(self.name(file)?)?;
+        let entry = self.get(file)?;
         let at = offset.unwrap_or(if entry.appends { size } else { entry.position });
         let end = at.saturating_add(bytes.len() as u64);
         self.reserve(file, end)?;
@@ -148,7 +150,8 @@ impl GuestFiles {
 
     /// A page cache writes whole pages, so a write survives only with the earlier ones to its page.
     async fn write_pages(&self, name: &str, at: u64, bytes: &[u8]) -> WasiResult {
-        let (start, end) = (at / PAGE * PAGE, at + bytes.len() as u64);
+        let start = at / PAGE * PAGE;
+        let end = at + bytes.len() as u64;
         let old_end = self.size(name)?.clamp(start, end.next_multiple_of(PAGE));
         let mut pages = vec![0; (end.max(old_end) - start) as usize];
         self.instant.open(name)?.read_at(start, &mut pages[..(old_end - start) as usize])?;
@@ -191,7 +194,8 @@ impl GuestFiles {
     }
 
     pub fn sync(&self, file: u32) -> impl Future<Output = WasiResult> + use<> {
-        let (name, disk) = (self.name(file).map(String::from), self.disk.clone());
+        let name = self.name(file).map(String::from);
+        let disk = self.disk.clone();
         // A flat disk has no journal, so it imitates one by syncing all names with each file.
         let syncs_names = self.has_typical_disk && !disk.has_directories();
         let names = syncs_names.then(|| self.instant.clone());
@@ -224,7 +228,8 @@ impl GuestFiles {
     }
 
     pub fn seek(&mut self, file: u32, distance: i64, whence: u32) -> WasiResult<u64> {
-        let (size, entry) = (self.size(self.name(file)?)?, self.get(file)?);
+        let size = self.size(self.name(file)?)?;
+        let entry = self.get(file)?;
         let base = *[0, entry.position, size].get(whence as usize).ok_or(Errno::Invalid)?;
         entry.position = base.checked_add_signed(distance).ok_or(Errno::Invalid)?;
         Ok(entry.position)

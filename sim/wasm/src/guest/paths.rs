@@ -67,7 +67,8 @@ impl GuestFiles {
             }
             _ => {}
         }
-        let (appends, syncs) = (flags & APPEND != 0, flags & SYNC != 0);
+        let appends = flags & APPEND != 0;
+        let syncs = flags & SYNC != 0;
         let is_writable = rights & MAY_WRITE != 0 && !is_directory(&name);
         let is_readable = rights & MAY_READ != 0 || !is_writable;
         self.add(OpenEntry { name, appends, syncs, is_readable, is_writable, ..Default::default() })
@@ -180,7 +181,8 @@ impl GuestFiles {
             self.get(descriptor)?.listing = self.tree(&directory)?;
         }
         // The first name is that of the directory, which may have been renamed since.
-        let (tree, mut bytes) = (&self.open[&descriptor].listing, Vec::new());
+        let tree = &self.open[&descriptor].listing;
+        let mut bytes = Vec::new();
         let start = tree.first().map_or(0, String::len);
         let all = tree.iter().filter_map(|it| Some((it, it.get(start..)?.trim_end_matches('/'))));
         let children = all.filter(|(_, short)| !short.is_empty() && !short.contains('/'));

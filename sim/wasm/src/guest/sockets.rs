@@ -105,12 +105,14 @@ impl GuestSockets {
         match option {
             SO_LINGER => stream.set_reset_on_close(value == 0),
             SO_KEEPALIVE => stream.set_keep_alive(|it| it.is_enabled = value != 0),
-            TCP_KEEPIDLE | TCP_KEEPINTVL | TCP_KEEPCNT => stream.set_keep_alive(|it| match (option, value) {
-                (TCP_KEEPIDLE, 1..=32_767) => it.idle = seconds,
-                (TCP_KEEPINTVL, 1..=32_767) => it.interval = seconds,
-                (TCP_KEEPCNT, 1..=127) => it.probes = value,
-                _ => result = Err(Errno::Invalid),
-            }),
+            TCP_KEEPIDLE | TCP_KEEPINTVL | TCP_KEEPCNT => {
+                stream.set_keep_alive(|it| match (option, value) {
+                    (TCP_KEEPIDLE, 1..=32_767) => it.idle = seconds,
+                    (TCP_KEEPINTVL, 1..=32_767) => it.interval = seconds,
+                    (TCP_KEEPCNT, 1..=127) => it.probes = value,
+                    _ => result = Err(Errno::Invalid),
+                })
+            }
             _ => {}
         }
         result

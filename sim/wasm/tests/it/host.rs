@@ -24,11 +24,15 @@ impl Observer for Unobserved {
 
 /// The messages and the failure of the probe in 10 s. It gets the commands and a line after 5 s.
 fn probe(mode: &str, seed: u64, commands: Vec<SimCommand>) -> Option<Vec<String>> {
-    let (module, input, seen) = (PROBE.clone()?, GuestInput::default(), Arc::new(Mutex::default()));
-    let (arguments, name) = (vec![mode.into(), SOURCE.into()], "n1".into());
+    let module = PROBE.clone()?;
+    let input = GuestInput::default();
+    let seen = Arc::new(Mutex::default());
+    let arguments = vec![mode.into(), SOURCE.into()];
+    let name = "n1".into();
     let setup = GuestSetup { name, arguments, input: input.clone(), ..GuestSetup::default() };
     let lines: Arc<Mutex<Vec<String>>> = seen.clone();
-    let (wall, keep) = (Arc::default(), if mode == "server-pages" { 500_000 } else { 0 });
+    let wall = Arc::default();
+    let keep = if mode == "server-pages" { 500_000 } else { 0 };
     let boot = move |env: Env| {
         let last_wall_time = Arc::clone(&wall);
         let (module, setup, lines, last) =
