@@ -34,7 +34,8 @@ fn edit(home: &Path, file: &str, old: &str, new: &str) {
 #[test]
 fn an_engineer_gets_from_an_unchanged_server_to_its_lost_write_and_to_a_pass() {
     let Some(home) = copy_of_store() else { return };
-    let (home, before) = (home.path(), files(home.path().join("my store")));
+    let home = home.path();
+    let before = files(home.join("my store"));
     lab(home, "run kills", 0, &[]);
     let lost = ["VIOLATED linearizability", "CRASH by power failure with unsynced writes"];
     let report = lab(home, "run power-failures --max-failures 1", 1, &lost);

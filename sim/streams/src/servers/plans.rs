@@ -55,7 +55,8 @@ pub fn draw(load: &ServerWorkload, scenario: &str, seed: u64) -> Plan {
     }
     let start = load.start.0;
     let duration = load.duration.0;
-    let (start, end) = (start.as_millis() as u64, (start + duration).as_millis() as u64);
+    let end = (start + duration).as_millis() as u64;
+    let start = start.as_millis() as u64;
     plan.clients =
         clients(load, &mut Plan::rng(&format!("load of {scenario}"), seed), scenario == SWARM);
     plan.sleep(SimDuration::millis(end));

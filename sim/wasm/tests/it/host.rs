@@ -35,8 +35,10 @@ fn probe(mode: &str, seed: u64, commands: Vec<SimCommand>) -> Option<Vec<String>
     let keep = if mode == "server-pages" { 500_000 } else { 0 };
     let boot = move |env: Env| {
         let last_wall_time = Arc::clone(&wall);
-        let (module, setup, lines, last) =
-            (module.clone(), setup.clone(), lines.clone(), lines.clone());
+        let module = module.clone();
+        let setup = setup.clone();
+        let lines = lines.clone();
+        let last = lines.clone();
         let receive = move |line: bytes::Bytes| {
             lock(&lines).push(String::from_utf8_lossy(&line).into());
             Ok(())
