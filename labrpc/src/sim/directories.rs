@@ -74,7 +74,7 @@ pub(super) struct Directories {
 }
 
 impl Directories {
-    pub fn new(model: FileSystem, names: &FileNames) -> Directories {
+    pub(super) fn new(model: FileSystem, names: &FileNames) -> Directories {
         let mut directories = Directories {
             model,
             roots: Vec::new(),
@@ -87,7 +87,7 @@ impl Directories {
     }
 
     /// Starts again with exactly these names, all of them durable.
-    pub fn reset(&mut self, names: &FileNames) {
+    pub(super) fn reset(&mut self, names: &FileNames) {
         self.pending.clear();
         self.durable.clear();
         for (path, inode) in &names.0 {
@@ -97,21 +97,21 @@ impl Directories {
         }
     }
 
-    pub fn has_journal(&self) -> bool {
+    pub(super) fn has_journal(&self) -> bool {
         self.model == FileSystem::Ext4
     }
 
-    pub fn has_pending_changes(&self) -> bool {
+    pub(super) fn has_pending_changes(&self) -> bool {
         !self.pending.is_empty()
     }
 
     /// A sync that is issued now can cover only the changes with lower numbers.
-    pub fn next_number(&self) -> u64 {
+    pub(super) fn next_number(&self) -> u64 {
         self.next_number
     }
 
     /// The inode number of the directory at `path`.
-    pub fn directory(&mut self, current: &FileNames, path: &str) -> u32 {
+    pub(super) fn directory(&mut self, current: &FileNames, path: &str) -> u32 {
         if let Some(inode) = current.get(path) {
             return *inode;
         }
@@ -135,7 +135,7 @@ impl Directories {
 
     /// Records that an inode loses the path `from` and gains the path `to`. `current` holds the
     /// names before the change.
-    pub fn relink(
+    pub(super) fn relink(
         &mut self,
         current: &FileNames,
         inode: u32,
@@ -164,7 +164,7 @@ impl Directories {
 
     /// Records that a patch changes the size of a file or allocates blocks for it. ext4 writes this
     /// to the same journal as the changes to names.
-    pub fn resize(&mut self, inode: u32, patch: u64) {
+    pub(super) fn resize(&mut self, inode: u32, patch: u64) {
         if self.has_journal() {
             self.record(MetadataChange { inode, patch: Some(patch), ..MetadataChange::default() });
         }
@@ -172,7 +172,7 @@ impl Directories {
 
     /// Completes a sync of a file or directory that was issued before the change `issued_at`.
     /// Returns whether any durable entry changed.
-    pub fn sync(&mut self, inode: u32, issued_at: u64) -> bool {
+    pub(super) fn sync(&mut self, inode: u32, issued_at: u64) -> bool {
         let is_covered = |change: &MetadataChange| {
             let is_own = self.has_journal() && change.inode == inode;
             change.number < issued_at && (is_own || change.is_in(inode))
@@ -181,13 +181,13 @@ impl Directories {
         self.commit(chosen)
     }
 
-    pub fn sync_all(&mut self) {
+    pub(super) fn sync_all(&mut self) {
         self.commit(vec![true; self.pending.len()]);
     }
 
     /// Keeps some pending changes and loses the others. For each lost [resize](Self::resize),
     /// returns the inode and the number of the patch.
-    pub fn fail_power(&mut self, keep: u32, mut rng: HashRng) -> Vec<(u32, u64)> {
+    pub(super) fn fail_power(&mut self, keep: u32, mut rng: HashRng) -> Vec<(u32, u64)> {
         let count = self.pending.len() as u64;
         let chosen = if self.has_journal() && keep > 0 {
             // A separate draw for each change would almost never cut a long journal early.
@@ -251,7 +251,7 @@ impl Directories {
     }
 
     /// The paths that can be reached through durable entries alone.
-    pub fn durable_names(&self) -> FileNames {
+    pub(super) fn durable_names(&self) -> FileNames {
         let mut names = FileNames::default();
         let mut unvisited = Vec::from_iter(self.roots.iter().cloned().zip((0..=u32::MAX).rev()));
         while let Some((parent, directory)) = unvisited.pop() {
@@ -270,7 +270,7 @@ impl Directories {
     }
 
     /// The inodes that have a name now, or may have one after a power failure.
-    pub fn inodes_in_use(&self) -> BTreeSet<u32> {
+    pub(super) fn inodes_in_use(&self) -> BTreeSet<u32> {
         let pending = self.pending.iter().map(|change| change.inode);
         self.durable.values().map(|link| link.inode).chain(pending).collect()
     }

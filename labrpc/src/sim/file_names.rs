@@ -11,30 +11,30 @@ pub(super) struct FileNames(pub Vec<(Name, u32)>);
 
 impl FileNames {
     #[inline(always)]
-    pub fn get(&self, file: &str) -> Option<&u32> {
+    pub(super) fn get(&self, file: &str) -> Option<&u32> {
         self.0.iter().find(|(name, _)| **name == *file).map(|(_, inode)| inode)
     }
 
-    pub fn insert(&mut self, file: Name, inode: u32) {
+    pub(super) fn insert(&mut self, file: Name, inode: u32) {
         match self.0.binary_search_by(|(name, _)| name.cmp(&file)) {
             Ok(at) => self.0[at].1 = inode,
             Err(at) => self.0.insert(at, (file, inode)),
         }
     }
 
-    pub fn remove(&mut self, file: &str) {
+    pub(super) fn remove(&mut self, file: &str) {
         self.0.retain(|(name, _)| **name != *file);
     }
 
     /// Moves everything below the directory `from` to the directory `to`.
-    pub fn move_children(&mut self, from: &str, to: &str) {
+    pub(super) fn move_children(&mut self, from: &str, to: &str) {
         for (name, inode) in std::mem::take(&mut self.0) {
             let moved = name.strip_prefix(from).map(|rest| Name::from(format!("{to}{rest}")));
             self.insert(moved.unwrap_or(name), inode);
         }
     }
 
-    pub fn values(&self) -> impl Iterator<Item = &u32> {
+    pub(super) fn values(&self) -> impl Iterator<Item = &u32> {
         self.0.iter().map(|(_, inode)| inode)
     }
 }
@@ -48,7 +48,7 @@ pub(super) enum NameChange {
 }
 
 impl NameChange {
-    pub fn apply(&self, names: &mut FileNames) {
+    pub(super) fn apply(&self, names: &mut FileNames) {
         match self {
             NameChange::Create { name, inode } => {
                 names.insert(name.clone(), *inode);
