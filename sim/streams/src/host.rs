@@ -8,7 +8,7 @@ use crate::network::{Kernels, LostPeer};
 use crate::segment::{EndId, Segment, SegmentContent, SocketAddrV4};
 use crate::timers::KeepAlive;
 use bytes::Bytes;
-use labrpc::sim::{DropReason, Observed, View};
+use labrpc::sim::{DropReason, Observed, SimCommand, View};
 use labrpc::{Env, Rng, Time, lock};
 use std::future::poll_fn;
 use std::io::Read;
@@ -54,7 +54,16 @@ impl StreamNetwork {
     /// Call this for each event of the run. It acts for the machines whose process is down.
     pub fn observe(&self, seen: &Observed<'_>, world: &View<'_>) {
         let kernels = &mut *lock(&self.0);
-        let is_reachable = |lost: &LostPeer| world.is_linked(lost.end.peer, lost.end.node);
+        let is_reachable = |LostPeer { end, .. }: &LostPeer| {
+            // The event of a command comes before its effect.
+            let is_healing = match seen {
+                Observed::Executed { command: SimCommand::Heal { from, to } } => {
+                    from.contains(end.peer) && to.contains(end.node)
+                }
+                _ => false,
+            };
+            is_healing || world.is_linked(end.peer, end.node)
+        };
         let mut ends = match *seen {
             Observed::Crashed { node, power, .. } => kernels.crash(node, power),
             Observed::Lost { packet, why: DropReason::Down } => Vec::from_iter(

@@ -167,7 +167,7 @@ fn the_sockets_of_a_server_have_names_deadlines_and_errors() {
 
 #[test]
 fn the_keep_alive_and_linger_options_of_a_server_take_effect() {
-    let lines = ["<nil>", "write: broken pipe", "read: connection reset by peer"];
+    let lines = ["<nil>", "fd_write: broken pipe", "fd_read: connection reset by peer"];
     let jump = SimCommand::ClockJump { node: NODE, by: SimDuration::secs(60) };
     expect("server-options", vec![jump], &lines);
 }
