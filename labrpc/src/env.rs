@@ -189,6 +189,30 @@ impl Env {
         }
     }
 
+    /// Spawns a task that stands for the operating system, and so keeps running while the node is
+    /// paused. When the boot ends, the task is not dropped, but this `Env` never wakes it again.
+    #[cfg(feature = "sim")]
+    #[doc(hidden)]
+    #[track_caller]
+    pub fn spawn_in_kernel(&self, task: impl Future<Output = ()> + Send + 'static) {
+        match &self.backend {
+            Backend::Sim(env) => env.spawn_in_kernel(Box::pin(task)),
+            #[cfg(feature = "net")]
+            Backend::Net(env) => env.spawn(Box::pin(task)),
+        }
+    }
+
+    /// How many nanoseconds faults have moved the node's wall clock without moving [`Env::now`].
+    #[cfg(feature = "sim")]
+    #[doc(hidden)]
+    pub fn wall_clock_offset(&self) -> i64 {
+        match &self.backend {
+            Backend::Sim(env) => env.wall_clock_offset(),
+            #[cfg(feature = "net")]
+            Backend::Net(_) => 0,
+        }
+    }
+
     /// Returns a number that is unique within this boot: 1, 2, and so on.
     pub fn next_id_in_boot(&self) -> u64 {
         match &self.backend {

@@ -150,6 +150,14 @@ settings! {
     CONNECTION_RESETS = "connection_resets", 0..=1_000_000,
         "share of the TCP segments with data that reset their connection during the workload, in \
          ppm; implies `linux_tcp`";
+    NAME_FAILURES = "name_failures", 0..=1_000_000,
+        "share of the lookups of another host's name that fail during the workload, in ppm";
+    ADDRESS_CHANGES = "address_changes", 0..=1,
+        "1: a server on TCP has a new IP address after each restart, as a container can";
+    WALL_CLOCK_STEPS = "wall_clock_steps", 0..=2,
+        "`clock-jump` moves 0: all clocks; 1: only the wall clock; 2: the wall clock backwards";
+    DISK_FAULTS_EXCUSE_EXITS = "disk_faults_excuse_exits", 0..=1,
+        "1: a program may exit or panic after a fault of its disk, and is then restarted";
     DISK_ROOM_LEFT = "disk_room_left", 0..=1 << 30,
         "servers see the `capacity` of their disks, and must not fill them; a lower one leaves \
          this many bytes free";

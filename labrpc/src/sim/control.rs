@@ -39,10 +39,7 @@ impl World {
                 self.nodes[node.slot()].clock.set_rate(ppm, self.now);
                 self.wake_sleepers(node);
             }
-            SimCommand::ClockJump { node, by } => {
-                self.nodes[node.slot()].clock.jump(by.nanos(), self.now);
-                self.wake_sleepers(node);
-            }
+            SimCommand::ClockJump { node, by } => self.jump_clock(node, by.nanos()),
             SimCommand::Disk { node, conditions } => self.set_disk_conditions(node, conditions),
             SimCommand::StallDisk { node, span } => {
                 let until = self.now.saturating_add(span.nanos());
@@ -103,6 +100,19 @@ impl World {
                 }
             }
             _ => unreachable!("`execute` handles all other commands"),
+        }
+    }
+
+    fn jump_clock(&mut self, id: NodeId, nanos: u64) {
+        let node = &mut self.nodes[id.slot()];
+        let offset = &mut node.wall_clock_offset;
+        match crate::settings::WALL_CLOCK_STEPS.get(&self.tuning) {
+            Some(1) => *offset = offset.saturating_add_unsigned(nanos),
+            Some(2) => *offset = offset.saturating_sub_unsigned(nanos),
+            _ => {
+                node.clock.jump(nanos, self.now);
+                self.wake_sleepers(id);
+            }
         }
     }
 

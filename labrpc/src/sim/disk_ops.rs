@@ -2,18 +2,39 @@
 
 use super::conditions::DiskConditions;
 use super::directories::is_directory;
-use super::disk::SyncPoint;
+use super::disk::{SimDisk, SyncPoint};
 use super::hash_rng::HashRng;
 use super::node::{Node, store_waker};
 use super::observe::{DiskAct, Effect, Observed};
 use super::world::{BootId, Scheduled, World};
 use crate::disk_op::{DiskError, DiskOp};
-use crate::{NodeId, settings};
+use crate::settings::FileSystem;
+use crate::{NodeId, Tuning, settings};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 /// The size of a file system without a capacity, in bytes.
 const LARGE_DISK: u64 = 1 << 40;
+
+/// The bytes that stay free when a fault lowers the capacity. `None` if the capacity is a plain
+/// limit on writes, which nodes cannot see.
+fn room_left(tuning: &Tuning) -> Option<u64> {
+    settings::DISK_ROOM_LEFT.get(tuning).or(FileSystem::of(tuning).map(|_| 0))
+}
+
+/// Whether a write of `len` bytes does not fit on a disk of this capacity.
+fn exceeds(capacity: u64, disk: &SimDisk, op: &DiskOp<'_>, len: usize, tuning: &Tuning) -> bool {
+    let overwritten = match op {
+        DiskOp::WriteAt { file, offset, .. } if room_left(tuning).is_some() => {
+            disk.size(file).unwrap_or(0).saturating_sub(*offset)
+        }
+        _ => 0,
+    };
+    let growth = (len as u64).saturating_sub(overwritten);
+    // A truncation can grow the files beyond the capacity, and overwrites must still succeed.
+    let needs_room = growth > 0 || FileSystem::of(tuning).is_none();
+    needs_room && disk.used_bytes() + growth > capacity
+}
 
 /// The effect label of an operation, by which crash points select it.
 fn effect(op: &DiskOp<'_>) -> Effect {
@@ -188,16 +209,7 @@ impl World {
         let disk = &mut node.disk;
         let outcome = match op {
             DiskOp::Append { file, bytes } | DiskOp::WriteAt { file, bytes, .. } => {
-                let is_full = |capacity| {
-                    let is_file_system = settings::DISK_ROOM_LEFT.get(&self.tuning).is_some();
-                    let kept = match op {
-                        DiskOp::WriteAt { offset, .. } if is_file_system => {
-                            disk.size(file).unwrap_or(0).saturating_sub(*offset)
-                        }
-                        _ => 0,
-                    };
-                    disk.used_bytes() + (bytes.len() as u64).saturating_sub(kept) > capacity
-                };
+                let is_full = |capacity| exceeds(capacity, disk, op, bytes.len(), &self.tuning);
                 let loses_race = |ppm| {
                     let is_checkpoint = file.starts_with("state-") || file.starts_with("snap-");
                     let grows = is_full(disk.used_bytes());
@@ -253,7 +265,7 @@ impl World {
 
     /// What a node learns if it asks for the free room on its disk.
     pub fn free_bytes(&self, node: NodeId) -> Option<u64> {
-        settings::DISK_ROOM_LEFT.get(&self.tuning)?;
+        room_left(&self.tuning)?;
         let Node { disk, disk_conditions, .. } = &self.nodes[node.slot()];
         Some(disk_conditions.capacity.unwrap_or(LARGE_DISK).saturating_sub(disk.used_bytes()))
     }
@@ -261,7 +273,7 @@ impl World {
     /// A lower capacity of a file system means that other programs take room. They cannot take
     /// what the node has, and they leave some.
     pub fn set_disk_conditions(&mut self, node: NodeId, mut conditions: DiskConditions) {
-        let left = settings::DISK_ROOM_LEFT.get(&self.tuning).zip(self.free_bytes(node));
+        let left = room_left(&self.tuning).zip(self.free_bytes(node));
         let node = &mut self.nodes[node.slot()];
         if let Some(((left, free), capacity)) = left.zip(conditions.capacity.as_mut()) {
             *capacity = (node.disk.used_bytes() + left.min(free)).max(*capacity);

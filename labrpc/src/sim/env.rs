@@ -72,6 +72,17 @@ impl SimEnv {
         }
     }
 
+    #[track_caller]
+    pub fn spawn_in_kernel(&self, task: BoxFuture<'static, ()>) {
+        let Some(driver) = self.shared.lock().driver.clone() else { return };
+        let activity = Activity::task(self.boot_id.node, Some(Location::caller()));
+        tasks::spawn(&self.shared, &driver, Some(activity), task);
+    }
+
+    pub fn wall_clock_offset(&self) -> i64 {
+        self.shared.lock_without_time().nodes[self.boot_id.node.slot()].wall_clock_offset
+    }
+
     pub fn send(&self, to: NodeId, kind: Kind, body: Bytes, source: SourceLine) {
         let mut world = self.shared.lock();
         if world.before_effect(self.boot_id, Effect::Send, kind.name()) {

@@ -182,6 +182,7 @@ async fn run_world(setup: Setup, main: Main<'_>, probe: Arc<RunProbe>) -> Finish
         world.grow(NodeId(0));
         world.nodes[0] = node::Node::new(0);
         world.nodes[0].state = node::NodeState::Up;
+        world.driver = Some(machine.clone());
         BootId { node: NodeId(0), boot: 0 }
     };
     tasks::spawn(&shared, &machine, None, Box::pin(deferred::pump(shared.clone(), handle.clone())));

@@ -26,6 +26,8 @@ pub(crate) struct Node {
     /// The number of boots so far. Operations of an older boot have no effect.
     pub boot: u32,
     pub clock: NodeClock,
+    /// The sum of the steps that have moved only the wall clock, in nanoseconds.
+    pub wall_clock_offset: i64,
     pub inbox: Inbox<OneWayMessage>,
     pub requests: Inbox<Request>,
     pub calls: Calls,
@@ -84,6 +86,7 @@ impl Node {
             state: NodeState::Down,
             boot: 0,
             clock: NodeClock::new(clock_offset, TRUE_RATE),
+            wall_clock_offset: 0,
             inbox: Inbox::default(),
             requests: Inbox::default(),
             calls: Calls::default(),

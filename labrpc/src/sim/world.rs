@@ -135,6 +135,8 @@ pub(crate) struct World {
     pub timer: Timer,
     pub nodes: Vec<Node>,
     pub machines: Vec<Option<NodeHandle>>,
+    /// Runs the tasks that no pause or crash stops.
+    pub driver: Option<NodeHandle>,
     pub net: Network,
     pub counters: Counters,
     pub deferred: Vec<Deferred>,
@@ -180,6 +182,7 @@ impl World {
             timer,
             nodes: Vec::new(),
             machines: Vec::new(),
+            driver: None,
             net,
             counters: Counters::default(),
             deferred: Vec::new(),
@@ -541,6 +544,7 @@ impl World {
         self.without_timer.clear();
         self.commands.clear();
         self.deferred.clear();
+        self.driver = None;
         let machines = self.machines.iter_mut().filter_map(Option::take).collect();
         let nodes = self.nodes.len();
         let gone = std::mem::replace(&mut self.nodes, (0..nodes).map(|_| Node::new(0)).collect());

@@ -25,8 +25,10 @@ pub mod internal {
         MoveFailure, Operator, OperatorCommand, Procedure, RingProcedure,
     };
     pub use crate::plan::pipeline::{Pipeline, PipelineStep};
+    pub use crate::plan::selector::BUSIEST;
     pub use crate::plan::spec::NEWEST_FORMAT;
     pub use crate::plan::spec::RunSpec;
+    pub use crate::plan::step::ANY_FILE;
     pub use crate::released_option_methods;
     pub use crate::system::code::{CodeAct, CodeEvent, CodeObserver, CodeRemark};
     pub use crate::system::logged_call::LoggedCall;

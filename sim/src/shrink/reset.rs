@@ -4,7 +4,7 @@
 use super::search::{Edit, SpecEdit};
 use crate::internal::RunSpec;
 use crate::plan::{Knobs, SETTINGS};
-use labrpc::settings::{FILE_SYSTEM, LINUX_TCP};
+use labrpc::settings::{DISK_FAULTS_EXCUSE_EXITS, FILE_SYSTEM, LINUX_TCP, WALL_CLOCK_STEPS};
 use labrpc::sim::{DiskConditions, NetConditions};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -22,12 +22,14 @@ pub(super) fn knobs() -> Vec<Edit> {
     edits
 }
 
+/// The settings that stay. Without them a program can fail in ways that it cannot on Linux, so the
+/// shrunk plan might still fail after the bug is fixed.
+const MODELS: [&str; 4] =
+    [FILE_SYSTEM.name, LINUX_TCP.name, WALL_CLOCK_STEPS.name, DISK_FAULTS_EXCUSE_EXITS.name];
+
 /// Edits that reset all settings, then each of the laboratory, then each of the system.
-///
-/// The models of the file system and of TCP stay, because the ones without these settings can fail
-/// in ways that Linux cannot. A plan shrunk with them might still fail after the bug is fixed.
 pub(super) fn settings(spec: &RunSpec) -> Vec<SpecEdit> {
-    let stays = |name: &str| [FILE_SYSTEM.name, LINUX_TCP.name].contains(&name);
+    let stays = |name: &str| MODELS.contains(&name);
     let own = spec.settings.keys().filter(|name| name.contains('.')).cloned();
     let names = SETTINGS.iter().map(|it| it.name.to_string()).chain(own);
     let names = names.filter(|name| !stays(name));

@@ -19,9 +19,9 @@ pub(crate) mod operator;
 mod own_setting;
 pub(crate) mod pipeline;
 pub(crate) mod ring;
-mod selector;
+pub(crate) mod selector;
 pub(crate) mod spec;
-mod step;
+pub(crate) mod step;
 pub(crate) mod trigger;
 mod txn;
 

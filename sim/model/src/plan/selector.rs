@@ -19,6 +19,9 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::fmt;
 use std::str::FromStr;
 
+/// The name that every plan can use without binding it: see [`Selector::Bound`].
+pub const BUSIEST: &str = "busiest";
+
 /// A set of servers. It is evaluated when a step needs it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Selector {
@@ -57,6 +60,9 @@ pub enum Selector {
     Any(u32, Box<Selector>),
     /// The servers that an earlier [`Action::Bind`](super::Action::Bind), or the event of a
     /// trigger, has bound to the name.
+    ///
+    /// Unless a plan binds it, `$busiest` is the running server of a black box that has lately
+    /// exchanged the most messages with other servers. In other systems it is the leader.
     Bound(String),
 }
 

@@ -10,6 +10,9 @@ use crate::plan::MessageClass;
 use labrpc::sim::{CrashTiming, DiskConditions, DurationRange, Effect, NetConditions, SimDuration};
 use serde::{Deserialize, Serialize};
 
+/// As the `file` of [`Action::Corrupt`], lets the runner choose the file.
+pub const ANY_FILE: &str = "*";
+
 /// An action on the simulated world or its clients. Only requests to servers take virtual time.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
@@ -149,7 +152,8 @@ pub enum Action {
     Corrupt {
         /// The servers whose files are damaged. Running servers are skipped.
         who: Selector,
-        /// Prefix of the file name. Only the first file that matches is damaged.
+        /// Prefix of the file name. Only the first file that matches is damaged. With `*`,
+        /// `offset` can be any number, and selects both a file and a byte of its data.
         file: String,
         /// Offset of the damaged byte.
         offset: u64,

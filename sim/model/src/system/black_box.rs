@@ -194,6 +194,20 @@ pub trait Referee: Send + Sync {
         false
     }
 
+    /// Reports that the program on `env` has exited or panicked, and returns whether a fault of its
+    /// disk justifies that. If so, the boot ends, and the runner decides when to start another.
+    #[doc(hidden)]
+    fn excuses_exit(&self, _env: &Env, _why: &str) -> bool {
+        false
+    }
+
+    /// A server that stays down because its disk is corrupted or lost. No client can then count on
+    /// being served.
+    #[doc(hidden)]
+    fn server_out_of_service(&self) -> Option<NodeId> {
+        None
+    }
+
     /// The number of a server's boot, if the server is up. No protocol may know this. It serves to
     /// imitate a network that reports crashes.
     #[doc(hidden)]

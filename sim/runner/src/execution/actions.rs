@@ -4,8 +4,11 @@ use super::clients::command;
 use super::plan_runner::{PlanRunner, Proposed};
 use crate::monitor::{DiskFaults, Monitored};
 use labrpc::settings;
-use labrpc::sim::{CrashPoint, DiskConditions, MessageAction, NodeSet, Rule, SimCommand};
+use labrpc::sim::{
+    CrashPoint, DiskConditions, DiskVersion, MessageAction, NodeSet, Rule, SimCommand, SimDuration,
+};
 use labrpc::{Index, NodeId, Time};
+use sim_model::internal::ANY_FILE;
 use sim_model::plan::{Action, Fault, RuleAction, Selector};
 use sim_model::system::MessageClass;
 use sim_oracle::hash_of_command;
@@ -122,9 +125,7 @@ impl PlanRunner {
             Action::ClockRate { who, ppm } => {
                 self.each(who, |node| SimCommand::ClockRate { node, ppm: *ppm })
             }
-            Action::ClockJump { who, by } => {
-                self.each(who, |node| SimCommand::ClockJump { node, by: *by })
-            }
+            Action::ClockJump { who, by } => self.jump_clocks(who, *by),
             Action::Disk { who, conditions } => self.set_disk_conditions(who, conditions),
             Action::StallDisk { who, span } => {
                 self.each(who, |node| SimCommand::StallDisk { node, span: *span })
@@ -308,11 +309,22 @@ impl PlanRunner {
         }
     }
 
+    fn jump_clocks(&mut self, who: &Selector, by: SimDuration) {
+        self.each(who, |node| SimCommand::ClockJump { node, by });
+        match self.shared.spec.settings.get(settings::WALL_CLOCK_STEPS.name) {
+            Some(1) => self.lab.note(None, "the jump moves only the wall clock"),
+            Some(2) => self.lab.note(None, "the jump moves only the wall clock, and backwards"),
+            _ => {}
+        }
+    }
+
     fn set_disk_conditions(&mut self, who: &Selector, conditions: &DiskConditions) {
+        let setting = |it: settings::Setting| self.shared.spec.settings.get(it.name);
+        let must_keep_room = setting(settings::DISK_ROOM_LEFT).is_some()
+            && setting(settings::DISK_FAULTS_EXCUSE_EXITS) != Some(&1);
         let fails = conditions.write_error > 0
             || conditions.sync_error > 0
-            || conditions.capacity.is_some()
-                && !self.shared.spec.settings.contains_key(settings::DISK_ROOM_LEFT.name);
+            || conditions.capacity.is_some() && !must_keep_room;
         let nodes = self.resolve_and_log(who);
         let update = if fails { DiskFaults::fail } else { DiskFaults::heal };
         self.lab.with_ledger(|ledger| update(&mut ledger.disk_faults, nodes));
@@ -343,8 +355,32 @@ impl PlanRunner {
             self.lab.with_ledger(|ledger| {
                 ledger.disk_faults.set_repairable(node, is_repairable);
             });
-            self.lab.execute(SimCommand::Corrupt { node, file: file.into(), offset });
+            let place = match file {
+                ANY_FILE => self.choose_byte(node, offset),
+                prefix => Some((prefix.into(), offset)),
+            };
+            match place {
+                Some((file, offset)) => {
+                    self.lab.execute(SimCommand::Corrupt { node, file, offset })
+                }
+                None => self.report_unreached(format!("disk of {node} not corrupted: it is empty")),
+            }
         }
+    }
+
+    /// Turns any number into a file and an offset. The zeros at the end of a file do not count,
+    /// because programs reserve far more space for a log than they use.
+    fn choose_byte(&self, node: NodeId, number: u64) -> Option<(String, u64)> {
+        let mut files = self.lab.view(|view| {
+            let disk = view.disk(node, DiskVersion::Current);
+            Vec::from_iter(disk.files().filter_map(|name| {
+                let last = disk.read(name)?.iter().rposition(|byte| *byte != 0)?;
+                Some((name.to_owned(), last as u64 + 1))
+            }))
+        });
+        let count = files.len() as u64;
+        let (name, len) = files.swap_remove(number.checked_rem(count)? as usize);
+        Some((name, number / count % len))
     }
 
     // --- requests to servers

@@ -7,6 +7,7 @@ use super::wait::monitor_change;
 use crate::monitor::{Interest, LogProgress, Monitored, ProtocolMonitor, TrafficCounter};
 use labrpc::sim::{BootFn, NodeSet, SimCommand, SimHandle, View};
 use labrpc::{Index, NodeId, Rng, Term, Time};
+use sim_model::internal::BUSIEST;
 use sim_model::plan::{Plan, Selector};
 use sim_oracle::{Configuration, runner_violation};
 use std::cmp::Reverse;
@@ -216,6 +217,11 @@ impl PlanRunner {
                 let mut of: Vec<NodeId> = self.resolve(inner).iter().collect();
                 self.rng.shuffle(&mut of);
                 of.into_iter().take(*count as usize).collect()
+            }
+            Selector::Bound(name) if name == BUSIEST && !self.bound.contains_key(name) => {
+                let up = self.up();
+                let busiest = self.lab.with_monitor(|monitor| monitor.busiest(up));
+                busiest.map_or_else(|| self.leaders(), NodeSet::from)
             }
             Selector::Bound(name) => self.bound.get(name).copied().unwrap_or_default(),
         }

@@ -49,7 +49,7 @@ pub struct RunLedger {
     /// See [`Record::WithSamples`].
     pub sample_one_in: Option<u64>,
     /// The servers whose durable data a fault has changed at any time.
-    ever_damaged: BTreeSet<NodeId>,
+    pub ever_damaged: BTreeSet<NodeId>,
     /// The system's own checks.
     pub checkers: Vec<Box<dyn RunChecker>>,
     /// The numbers and summaries of recent messages, so that most are decoded only once.

@@ -3,7 +3,7 @@
 use super::ledger::RunLedger;
 use crate::recording::{Insight, StateSample};
 use crate::reports::ServiceReport;
-use labrpc::sim::{EventTime, Observed, SimCommand, View};
+use labrpc::sim::{EventTime, NodeSet, Observed, SimCommand, View};
 use labrpc::{EntryPayload, Event, Index, Members, NodeId, Term, Time};
 use sim_model::system::Difference;
 use sim_oracle::{Configuration, MARKS, MarkSet, Violation};
@@ -28,6 +28,12 @@ pub trait ProtocolMonitor: Any + Send {
 
     /// A server told the runner that it leads.
     fn leadership_claimed(&mut self, _node: NodeId, _term: Term) {}
+
+    /// Which of these servers has lately exchanged the most messages with other servers. `None` if
+    /// the protocol does not count them.
+    fn busiest(&self, _among: NodeSet) -> Option<NodeId> {
+        None
+    }
 
     /// Checks a complete run, in which this many messages were sent.
     fn at_end(&mut self, _stamp: EventTime, _messages: u64) -> Option<Violation> {
@@ -64,7 +70,7 @@ pub trait ProtocolMonitor: Any + Send {
     }
 
     /// Whether these servers can make progress by that configuration.
-    fn is_quorum(&mut self, node: NodeId, servers: labrpc::sim::NodeSet) -> bool {
+    fn is_quorum(&mut self, node: NodeId, servers: NodeSet) -> bool {
         self.configuration(node).has_majority(servers)
     }
 

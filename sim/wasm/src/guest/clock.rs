@@ -20,6 +20,7 @@ const READING: Duration = Duration::from_micros(10);
 const FOREVER: u64 = 1 << 60;
 
 pub struct GuestClock {
+    env: Env,
     start: Time,
     /// Ahead of the node's clock if the guest has polled its own.
     pub now: Time,
@@ -34,13 +35,24 @@ pub struct GuestClock {
 
 impl GuestClock {
     pub fn new(env: &Env, setup: &GuestSetup, last_wall_time: Arc<AtomicU64>) -> GuestClock {
-        let (start, mut rng) = (env.now(), env.rng("guest clock"));
+        let start = env.now();
+        let mut rng = env.rng("guest clock");
         // Programs seed their generators with the time, so nodes must not start in one instant.
         let wall = (EPOCH + setup.wall_clock).as_nanos() as u64 + rng.below(1_000_000);
         let wall = wall.max(last_wall_time.load(Relaxed));
         let lateness = Duration::from_nanos(rng.in_range(50_000..=150_000));
         let wall_step = setup.wall_clock_step.as_nanos() as u64;
-        GuestClock { start, now: start, readings: 0, wall, wall_step, last_wall_time, lateness }
+        let env = env.clone();
+        GuestClock {
+            env,
+            start,
+            now: start,
+            readings: 0,
+            wall,
+            wall_step,
+            last_wall_time,
+            lateness,
+        }
     }
 
     /// In nanoseconds. All clocks but the wall clock show the same time.
@@ -51,13 +63,21 @@ impl GuestClock {
         }
         if clock == WALL_CLOCK {
             self.wall += self.wall_step;
-            self.last_wall_time.store(self.shown(clock), Relaxed);
+            self.last_wall_time.store(self.wall + self.elapsed(), Relaxed);
         }
         self.shown(clock)
     }
 
+    fn elapsed(&self) -> u64 {
+        self.now.nanos() - self.start.nanos()
+    }
+
     fn shown(&self, clock: u32) -> u64 {
-        self.now.nanos() - self.start.nanos() + if clock == WALL_CLOCK { self.wall } else { UPTIME }
+        let at_start = match clock {
+            WALL_CLOCK => self.wall.saturating_add_signed(self.env.wall_clock_offset()),
+            _ => UPTIME,
+        };
+        at_start + self.elapsed()
     }
 
     /// The node's time at which a timer fires.

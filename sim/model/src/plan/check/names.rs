@@ -2,6 +2,7 @@
 //! tags, counts, rules, and images of disks. Also checks that reports can print the names.
 
 use super::{MAX_NODES, PlanError, check_printable, reject};
+use crate::plan::selector::BUSIEST;
 use crate::plan::trigger::NAMES;
 use crate::plan::{Action, Client, Condition, Op, Plan, Selector, Step};
 use std::collections::BTreeSet;
@@ -95,7 +96,8 @@ impl<'a> Names<'a> {
                 format!("`{selector}` refers to more servers than exist ({servers})"),
             );
         }
-        match selector.names().iter().find(|name| !self.bound.contains(*name)) {
+        match selector.names().iter().find(|name| **name != BUSIEST && !self.bound.contains(*name))
+        {
             Some(name) => reject(place, format!("`${name}` is not bound by an earlier step")),
             None => Ok(()),
         }

@@ -26,7 +26,7 @@ impl Protocol for BlackBoxProtocol<'_> {
     }
 
     fn monitor(&self, ledger: RunLedger) -> Box<dyn ProtocolMonitor> {
-        Box::new(monitor::BlackBoxMonitor { ledger })
+        Box::new(monitor::BlackBoxMonitor::new(ledger))
     }
 
     fn begin(&self, lab: SimHandle, shared: Arc<Shared>) -> Arc<dyn ProtocolRun> {

@@ -2,17 +2,47 @@
 
 use crate::monitor::{ProtocolMonitor, RunLedger};
 use crate::reports::ClientReport;
-use labrpc::Event;
-use labrpc::sim::{EventTime, Observed, SimCommand, View};
+use labrpc::settings::DISK_FAULTS_EXCUSE_EXITS;
+use labrpc::sim::{EventTime, NodeSet, Observed, Packet, SimCommand, View};
+use labrpc::{Event, NodeId};
 use sim_oracle::Violation;
+use std::collections::VecDeque;
+
+/// The number of messages between servers that decide which server is the busiest.
+const RECENT_MESSAGES: usize = 64;
 
 pub struct BlackBoxMonitor {
-    pub ledger: RunLedger,
+    ledger: RunLedger,
+    /// The sender and the receiver of each.
+    recent_messages: VecDeque<[NodeId; 2]>,
+}
+
+impl BlackBoxMonitor {
+    pub fn new(ledger: RunLedger) -> BlackBoxMonitor {
+        BlackBoxMonitor { ledger, recent_messages: VecDeque::new() }
+    }
+
+    fn remember(&mut self, packet: &Packet) {
+        if packet.from.max(packet.to).0 <= self.ledger.plan.server_count() {
+            self.recent_messages.truncate(RECENT_MESSAGES - 1);
+            self.recent_messages.push_front([packet.from, packet.to]);
+        }
+    }
+}
+
+/// Whether the servers of a run may exit after a fault of their disks.
+pub(super) fn excuses_exits(ledger: &RunLedger) -> bool {
+    ledger.spec.settings.get(DISK_FAULTS_EXCUSE_EXITS.name) == Some(&1)
 }
 
 impl ProtocolMonitor for BlackBoxMonitor {
     fn ledger(&mut self) -> &mut RunLedger {
         &mut self.ledger
+    }
+
+    fn busiest(&self, among: NodeSet) -> Option<NodeId> {
+        let messages = || self.recent_messages.iter();
+        among.iter().max_by_key(|node| messages().filter(|ends| ends.contains(node)).count())
     }
 
     fn at_end(&mut self, stamp: EventTime, _: u64) -> Option<Violation> {
@@ -38,6 +68,10 @@ impl ProtocolMonitor for BlackBoxMonitor {
                 if self.ledger.recording.is_some() {
                     self.ledger.decode(packet);
                 }
+            }
+            (Observed::Delivered { packet }, _) => self.remember(packet),
+            (Observed::Booting { node, .. }, _) if excuses_exits(&self.ledger) => {
+                self.ledger.disk_faults.booting(*node);
             }
             (Observed::Emitted { event: Event::Role { .. }, .. }, _) => {
                 self.ledger.waiters.wake_all()

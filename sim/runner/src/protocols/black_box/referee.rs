@@ -1,10 +1,11 @@
 //! Passes the reports of a black box to the run.
 
+use super::monitor::excuses_exits;
 use crate::execution::{BootObserver, Shared};
 use crate::monitor::{Monitored, end_with_violation};
 use crate::reports::ClientReport;
 use history::{Call, Reply};
-use labrpc::sim::SimHandle;
+use labrpc::sim::{SimCommand, SimDuration, SimHandle};
 use labrpc::{Env, NodeId, Time};
 use sim_model::internal::CodeObserver;
 use sim_model::system::black_box::Referee;
@@ -12,6 +13,9 @@ use sim_model::system::kv::{CallError, ClerkReply};
 use sim_model::system::{LogStep, RunChecker};
 use sim_oracle::CheckInfo;
 use std::sync::{Arc, Weak};
+
+/// How long a server stays down after a disk error has ended its program.
+const RESTART_AFTER: SimDuration = SimDuration::millis(500);
 
 pub struct RunReferee {
     pub lab: SimHandle,
@@ -72,6 +76,31 @@ impl Referee for RunReferee {
 
     fn delays_threads(&self) -> bool {
         self.shared.upgrade().is_some_and(|it| !it.spec.lock_delays.is_empty())
+    }
+
+    fn excuses_exit(&self, env: &Env, why: &str) -> bool {
+        let node = env.id();
+        let is_damaged = self.lab.with_ledger(|ledger| ledger.ever_damaged.contains(&node));
+        let is_excused = self.lab.with_ledger(|ledger| {
+            let has_failed = ledger.disk_faults.failed_since_boot().contains(node);
+            excuses_exits(ledger) && (has_failed || is_damaged)
+        });
+        if is_excused && self.boot_of(node) == Some(env.boot().0) {
+            let why = why.lines().next().unwrap_or_default();
+            self.lab.note(Some(node), &format!("EXITS after a fault of its disk: {why}"));
+            self.lab.execute(SimCommand::Crash { node, power: false });
+            // Another start would only find the same damage. The final phase tries once more.
+            if !is_damaged {
+                let boot = Box::new(SimCommand::Boot { node });
+                self.lab.execute(SimCommand::After(RESTART_AFTER, boot));
+            }
+        }
+        is_excused
+    }
+
+    fn server_out_of_service(&self) -> Option<NodeId> {
+        let damaged = self.lab.with_ledger(|ledger| ledger.ever_damaged.clone());
+        damaged.into_iter().find(|server| self.boot_of(*server).is_none())
     }
 
     fn boot_of(&self, server: NodeId) -> Option<u32> {
