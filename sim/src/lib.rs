@@ -56,6 +56,7 @@ pub mod internal {
         UserProgram, released_option_methods,
     };
     pub use sim_runner::internal::run_spec;
+    pub use sim_scenarios::internal::{Episode, FaultDraw, FaultKind, FaultProfile, SystemShape};
 }
 
 /// A linearizability checker: see [`sim_check::lin`].

@@ -25,7 +25,8 @@ mod system;
 mod testing;
 
 pub use client::ServiceResult;
+pub use machine::wall_clock;
 pub use runtime::BootRuntime;
 pub use service::TokioService;
-pub use sim_streams::internal::ServerFault;
+pub use sim_streams::internal::FaultKind as ServerFault;
 pub use system::ServiceNode;

@@ -11,10 +11,24 @@ use std::pin::pin;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Wake, Waker, ready};
+use std::time::{Duration, SystemTime};
 
 tokio::task_local! {
     /// Set around each step of a runtime, and so for all of its tasks.
     pub(crate) static MACHINE: Arc<BootMachine>;
+}
+
+/// The wall clock of the current node. Use it in place of `SystemTime::now`, which shows the same
+/// time on all nodes and which no fault moves.
+///
+/// # Panics
+/// Outside the tasks of a simulated node.
+pub fn wall_clock() -> SystemTime {
+    let offset = BootMachine::current().env.wall_clock_offset();
+    let steps = Duration::from_nanos(offset.unsigned_abs());
+    // tidy: allow(pure): within a run, this clock shows the virtual time.
+    let now = SystemTime::now();
+    if offset < 0 { now - steps } else { now + steps }
 }
 
 pub(crate) struct BootMachine {
@@ -32,7 +46,7 @@ pub(crate) struct BootMachine {
 impl BootMachine {
     pub(crate) fn current() -> Arc<BootMachine> {
         let Ok(machine) = MACHINE.try_with(Arc::clone) else {
-            panic!("the sockets and files of `sim_tokio` need a task of a simulated node");
+            panic!("the sockets, files and clock of `sim_tokio` need a task of a simulated node");
         };
         machine
     }

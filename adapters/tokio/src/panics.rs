@@ -13,8 +13,9 @@ tokio::task_local! {
     static LAST_MESSAGE: Cell<Option<String>>;
 }
 
-/// Runs a step of a runtime. If a task panics, this function does too, with the same message.
-pub(crate) fn forwarded(step: impl FnOnce()) {
+/// Runs a step of a runtime. If a task panics, this function does too, with the same message,
+/// unless `is_excused` accepts that message.
+pub(crate) fn forwarded(step: impl FnOnce(), is_excused: impl FnOnce(&str) -> bool) {
     // tidy: allow(pure): a process has one panic hook; what it records belongs to one step.
     static INSTALL: Once = Once::new();
     // A run has begun, so the previous hook is that of the simulator, which notes the place.
@@ -28,7 +29,11 @@ pub(crate) fn forwarded(step: impl FnOnce()) {
     });
     LAST_MESSAGE.sync_scope(Cell::new(None), || {
         if let Err(payload) = panic::catch_unwind(AssertUnwindSafe(step)) {
-            panic::resume_unwind(LAST_MESSAGE.with(Cell::take).map_or(payload, |it| Box::new(it)));
+            match LAST_MESSAGE.with(Cell::take) {
+                Some(message) if is_excused(&message) => {}
+                Some(message) => panic::resume_unwind(Box::new(message)),
+                None => panic::resume_unwind(payload),
+            }
         }
     });
 }

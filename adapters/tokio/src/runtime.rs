@@ -4,11 +4,13 @@ use crate::machine::{BootMachine, MACHINE};
 use crate::panics;
 use futures::FutureExt;
 use labrpc::Env;
+use sim::prelude::Referee;
 use sim_streams::internal::StreamHost;
+use std::cell::Cell;
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::task::ready;
+use std::task::{Poll, ready};
 use std::time::Duration;
 use tokio::runtime::{Builder, Handle, RngSeed, Runtime, UnhandledPanic};
 use tokio::task::JoinHandle;
@@ -34,10 +36,14 @@ pub struct BootRuntime {
 impl BootRuntime {
     /// Call this once in each boot.
     pub fn start(env: &Env) -> BootRuntime {
-        BootRuntime::with_network(env, None)
+        BootRuntime::with_network(env, None, None)
     }
 
-    pub(crate) fn with_network(env: &Env, network: Option<(StreamHost, u32)>) -> BootRuntime {
+    pub(crate) fn with_network(
+        env: &Env,
+        network: Option<(StreamHost, u32)>,
+        referee: Option<Arc<dyn Referee>>,
+    ) -> BootRuntime {
         let runtime = Builder::new_current_thread()
             .enable_time()
             .start_paused(true)
@@ -56,7 +62,15 @@ impl BootRuntime {
             (runtime.handle().clone(), Default::default());
         let machine =
             Arc::new(BootMachine { env: env.clone(), network, driver, is_resting, open_files });
-        env.spawn(RuntimeDriver { runtime: Some(runtime), machine: machine.clone() }.run());
+        env.spawn(
+            RuntimeDriver {
+                runtime: Some(runtime),
+                machine: machine.clone(),
+                referee,
+                has_panicked: Cell::new(false),
+            }
+            .run(),
+        );
         BootRuntime { handle, machine }
     }
 
@@ -77,6 +91,9 @@ impl BootRuntime {
 struct RuntimeDriver {
     /// `None` only during the drop.
     runtime: Option<Runtime>,
+    /// Decides whether a fault of the disk excuses a panic.
+    referee: Option<Arc<dyn Referee>>,
+    has_panicked: Cell<bool>,
     machine: Arc<BootMachine>,
 }
 
@@ -86,6 +103,10 @@ impl RuntimeDriver {
         let (mut last, mut tick) = (start, self.machine.env.sleep_until(start));
         poll_fn(move |context| {
             loop {
+                // An excused panic leaves a runtime that must not be used again.
+                if self.has_panicked.get() {
+                    return Poll::Ready(());
+                }
                 self.machine.driver.register(context.waker());
                 let now = self.machine.env.now();
                 self.step(now.since(std::mem::replace(&mut last, now)));
@@ -110,8 +131,12 @@ impl RuntimeDriver {
                 tokio::task::yield_now().await;
             }
         };
+        let is_excused = |message: &str| {
+            self.has_panicked.set(true);
+            self.referee.as_ref().is_some_and(|it| it.excuses_exit(&self.machine.env, message))
+        };
         MACHINE.sync_scope(self.machine.clone(), || {
-            panics::forwarded(|| runtime.block_on(until_idle));
+            panics::forwarded(|| runtime.block_on(until_idle), is_excused);
         });
     }
 }

@@ -2,12 +2,10 @@
 
 use crate::client::{ClientCode, ServiceResult, UserFn};
 use crate::system::{ServiceNode, TokioSystem};
-use crate::testing;
+use crate::{ServerFault, testing};
 use futures::TryFutureExt;
 use sim::prelude::{BlackBoxUnderTest, BugInfo, SimDuration, Suite};
-use sim_streams::internal::{
-    APPEND, DELETE, GET, PUT, STORE_CALLS, SWAP, ServerFault, ServerWorkload, all_faults, plans,
-};
+use sim_streams::internal::{APPEND, DELETE, GET, PUT, STORE_CALLS, SWAP, ServerWorkload, plans};
 use std::collections::BTreeMap;
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
@@ -28,7 +26,9 @@ pub struct TokioService<C> {
 
 #[track_caller]
 fn check_range(what: &str, value: impl Into<u128>, range: RangeInclusive<u128>) {
-    let (value, least, most) = (value.into(), range.start(), range.end());
+    let value = value.into();
+    let least = range.start();
+    let most = range.end();
     assert!(range.contains(&value), "{what} is {value}; use {least} to {most}");
 }
 
@@ -52,7 +52,7 @@ impl<C: Clone + Send + 'static> TokioService<C> {
             name: name.into(),
             nodes: 1,
             servers_talk: true,
-            faults: all_faults(),
+            faults: ServerFault::all_except(ServerFault::RARELY_SURVIVED),
             strict_disk: true,
             operations: BTreeMap::new(),
             finally: Vec::new(),
@@ -169,7 +169,13 @@ impl<C: Clone + Send + 'static> TokioService<C> {
         self
     }
 
-    /// The kinds of faults. The default is all.
+    /// Injects all kinds of faults except these. The default is `AddressChanges`, `Corruption` and
+    /// `LostDisks`. Excluding `Kills` also excludes every other kind that ends a process.
+    pub fn does_not_survive(self, kinds: &[ServerFault]) -> Self {
+        self.faults(&ServerFault::all_except(kinds))
+    }
+
+    /// Injects only these kinds of faults.
     pub fn faults(mut self, kinds: &[ServerFault]) -> Self {
         self.workload.faults = kinds.into();
         self
@@ -216,8 +222,8 @@ impl<C: Clone + Send + 'static> TokioService<C> {
         Suite::of(Arc::new(BlackBoxUnderTest(system)), scenarios.iter())
     }
 
-    /// Runs the service without faults, and then under mixed faults for this many seeds.
-    /// `SHARDLAB_SEEDS` selects other seeds.
+    /// Runs the service without faults, and then under mixed faults and with failing disks for this
+    /// many seeds. `SHARDLAB_SEEDS` selects other seeds.
     ///
     /// # Panics
     /// With the report of the first run that fails. Its plan, a shrunk plan and a page are then in

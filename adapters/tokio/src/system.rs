@@ -142,7 +142,8 @@ struct TokioRun<C> {
 impl<C: Clone + Send + 'static> TokioRun<C> {
     fn runtime(&self, env: &Env) -> BootRuntime {
         let streams = self.load.network.attach(env);
-        BootRuntime::with_network(env, Some((streams, self.system.workload.nodes)))
+        let network = (streams, self.system.workload.nodes);
+        BootRuntime::with_network(env, Some(network), Some(self.referee.clone()))
     }
 
     fn new_client(&self, env: Env, number: u32, server: Option<NodeId>) -> ServerClient {
@@ -164,7 +165,9 @@ impl<C: Clone + Send + 'static> BlackBoxRun for TokioRun<C> {
                 Ok(()) => format!("{id} has returned without an error"),
                 Err(why) => format!("{id} has returned the error: {}", with_causes(&*why)),
             };
-            self.referee.violate(SERVER_RUNS, detail);
+            if !self.referee.excuses_exit(&env, &detail) {
+                self.referee.violate(SERVER_RUNS, detail);
+            }
         });
         Ok(None)
     }

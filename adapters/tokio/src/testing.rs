@@ -4,11 +4,12 @@
 use sim::campaign::{Finding, Job, RunCommands, failure_report};
 use sim::prelude::{Plan, Suite};
 use sim::runner::{Record, RunReport};
+use sim::scenario::Origin;
 use sim::shrink::{Options, Runner, Size, shrink};
 use sim::testing::{execute_plan, seeds_or};
 use sim::timeline::page::RunPage;
 use sim::timeline::text::Screen;
-use sim_streams::internal::plans::{NO_FAULTS, SWARM};
+use sim_streams::internal::plans::NO_FAULTS;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
@@ -25,9 +26,11 @@ const SHRINKING: Options = Options {
 pub(crate) fn first_failure(suite: &Suite, bug: Option<&str>, seeds: u64) -> Option<String> {
     let seeds = seeds_or(seeds);
     assert!(!seeds.is_empty(), "0 seeds test nothing; use at least 1");
-    let (first, run) =
-        (seeds.start, |plan: &Plan| execute_plan(&suite.system, plan, Record::Nothing));
-    for (scenario, seed) in [(NO_FAULTS, first)].into_iter().chain(seeds.map(|it| (SWARM, it))) {
+    let first = seeds.start;
+    let run = |plan: &Plan| execute_plan(&suite.system, plan, Record::Nothing);
+    let swarms = suite.scenarios.iter().filter(|scenario| scenario.origin == Origin::Swarm);
+    let with_faults = seeds.flat_map(|seed| swarms.clone().map(move |swarm| (swarm.name, seed)));
+    for (scenario, seed) in [(NO_FAULTS, first)].into_iter().chain(with_faults) {
         let plan = suite.plan(suite.scenario(scenario).expect("each service has it"), seed, bug);
         let report = run(&plan);
         let has_failed = report.violation().is_some();

@@ -4,7 +4,7 @@ use labrpc::NodeId;
 use labrpc::sim::SimDuration;
 use serde::{Deserialize, Serialize};
 use sim_streams::internal::{APPEND, DELETE, GET, PUT, STORE_CALLS, SWAP};
-use sim_streams::internal::{ServerFault, ServerWorkload, address_of, all_faults, host_name};
+use sim_streams::internal::{FaultKind, ServerWorkload, address_of, host_name};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
@@ -17,8 +17,8 @@ const MAX_OPERATIONS: u64 = 20_000;
 pub(crate) struct SystemFile {
     pub(crate) name: String,
     pub(crate) nodes: u32,
-    #[serde(default = "all_faults")]
-    pub(crate) faults: Vec<ServerFault>,
+    faults: Option<Vec<FaultKind>>,
+    does_not_survive: Option<Vec<FaultKind>>,
     #[serde(default)]
     pub(crate) build: BuildTable,
     #[serde(default)]
@@ -105,7 +105,10 @@ impl SystemFile {
             let line = span.map(|it| text[..it.start].matches('\n').count() + 1);
             line.map_or(String::new(), |it| format!("line {it}: ")) + error.message().trim()
         })?;
-        file.check_numbers().and_then(|()| file.check_names()).map(|()| file)
+        file.check_numbers()?;
+        file.check_names()?;
+        file.check_faults()?;
+        Ok(file)
     }
 
     fn check_numbers(&self) -> Result<(), String> {
@@ -181,6 +184,27 @@ impl SystemFile {
         })
     }
 
+    fn survived_faults(&self) -> Vec<FaultKind> {
+        let excluded = self.does_not_survive.as_deref().unwrap_or(FaultKind::RARELY_SURVIVED);
+        self.faults.clone().unwrap_or_else(|| FaultKind::all_except(excluded))
+    }
+
+    fn check_faults(&self) -> Result<(), String> {
+        let ServerTable { arguments, environment, files, .. } = &self.server;
+        let own_arguments = self.node.values().flat_map(|it| &it.arguments);
+        let mut texts =
+            arguments.iter().chain(own_arguments).chain(environment.values()).chain(files.values());
+        if self.faults.is_some() && self.does_not_survive.is_some() {
+            Err("`faults` and `does_not_survive` both choose the faults; omit one".into())
+        } else if self.survived_faults().contains(&FaultKind::AddressChanges)
+            && texts.any(|text| text.contains("{ip}"))
+        {
+            Err("`{ip}` is a fixed address; use `{host}`, or exclude `address-changes`".into())
+        } else {
+            Ok(())
+        }
+    }
+
     /// By default, one server has two.
     pub(crate) fn clients(&self) -> u32 {
         self.client.count.unwrap_or(self.nodes + 1)
@@ -192,7 +216,7 @@ impl SystemFile {
             name: self.name.clone(),
             nodes: self.nodes,
             servers_talk: true,
-            faults: self.faults.clone(),
+            faults: self.survived_faults(),
             strict_disk: self.server.strict_disk,
             operations: self.client.operations.clone(),
             finally: self.client.finally.clone(),
@@ -253,6 +277,8 @@ mod tests {
             ("nodes = 2", "nodes = 4294967295", "`nodes` is 4294967295; use 1 to 9"),
             ("nodes = 2", "", "missing field `nodes`"),
             ("nodes", "faults = ['kill']\nnodes", "line 2: unknown variant `kill`"),
+            ("nodes", "faults = []\ndoes_not_survive = []\nnodes", "omit one"),
+            ("nodes", "does_not_survive = []\nserver.arguments = ['{ip}']\nnodes", "fixed address"),
             ("'a'", "'A b'", "the name `A b`"),
             ("[client]", "[client]\nkey = 1", "line 4: unknown field `key`"),
             ("[client]", "[client]\nrate = 9999", "use 1 to 2500"),

@@ -180,6 +180,9 @@ impl ServerRun {
                 },
             );
             let end = program.server.run_on_machine(env.clone(), parts, |_| Ok(())).await;
+            if end.failure.check.id == "panic" && referee.excuses_exit(&env, &end.failure.detail) {
+                return;
+            }
             if !(end.has_exited && program.file.server.restart_on_exit) {
                 return referee.violate(end.failure.check, distinct(&end.failure.detail));
             }

@@ -1,26 +1,38 @@
 //! Families of random faults, and random networks and disks.
 
 use crate::builder::PlanBuilder;
+use crate::table::rhythm::{Rhythm, micros};
+use crate::table::{Episode, FaultDraw, FaultProfile, SystemShape, episodes};
 use labrpc::Rng;
-use labrpc::sim::{
-    CrashTiming, DiskConditions, DurationRange, Effect, LatencyTail, NetConditions, SimDuration,
-};
+use labrpc::sim::{DiskConditions, DurationRange, LatencyTail, NetConditions, SimDuration};
 use sim_model::plan::{Action, Fault, Plan, Selector};
 
 /// Samples one fault of a family, and the action that ends the fault. `None` if no action has to
 /// end it.
 pub type Family = fn(&mut PlanBuilder) -> (Action, Option<Action>);
 
-/// The fault families, with their names in [`Plan::sampled`].
+/// The basic faults for Raft, with their names in [`Plan::sampled`].
 pub const FAMILIES: &[(&str, Family)] = &[
-    ("partitions", partition),
-    ("crashes", crash),
-    ("crashes at any effect", crash_at),
-    ("pauses", pause),
-    ("clock jumps", clock),
-    ("disks that stall", stall),
-    ("leadership transfers", transfer),
+    ("partitions", |builder| for_raft(builder, episodes::partition)),
+    ("crashes", |builder| for_raft(builder, episodes::crash)),
+    ("crashes at any effect", |builder| for_raft(builder, episodes::crash_at)),
+    ("pauses", |builder| for_raft(builder, episodes::pause)),
+    ("clock jumps", |builder| for_raft(builder, episodes::clock_jump)),
+    ("disks that stall", |builder| for_raft(builder, episodes::stall)),
+    ("leadership transfers", |builder| for_raft(builder, episodes::transfer)),
 ];
+
+/// Draws from a row of the table that needs no plan, and begins each fault with one action.
+fn for_raft(
+    builder: &mut PlanBuilder,
+    sample: fn(&mut FaultDraw<'_>) -> Episode,
+) -> (Action, Option<Action>) {
+    let profile = &FaultProfile::all_except(SystemShape::Raft, &[]);
+    let kinds = profile.survives.clone();
+    let plan = &mut Plan::default();
+    let mut episode = sample(&mut FaultDraw { profile, plan, rng: &mut builder.rng, kinds });
+    (episode.begin.remove(0), episode.end.pop())
+}
 
 /// Adds faults of one family, which begin at sampled times within `duration`.
 pub fn add_family(
@@ -29,17 +41,11 @@ pub fn add_family(
     family: Family,
     duration: SimDuration,
 ) {
-    let end = duration.0.as_micros() as u64;
-    let every = builder.rng.in_range(400_000..=3_000_000);
-    let mut at = builder.rng.below(every);
-    while at < end {
+    let mut rhythm = Rhythm::draw(&mut builder.rng, SystemShape::Raft, 0..micros(duration));
+    while !rhythm.is_over() {
         let (action, undo) = family(builder);
-        let lasts = builder.rng.in_range(5_000..=2 * every);
-        plan.faults.push(Fault { at: SimDuration::micros(at), action });
-        if let Some(action) = undo {
-            plan.faults.push(Fault { at: SimDuration::micros(at + lasts), action });
-        }
-        at += builder.rng.in_range(every / 2..=every * 2);
+        let episode = Episode { begin: vec![action], end: Vec::from_iter(undo) };
+        episode.add_to(plan, rhythm.next_span(&mut builder.rng));
     }
 }
 
@@ -228,67 +234,4 @@ pub fn disk(builder: &mut PlanBuilder) -> DiskConditions {
         tear: *builder.rng.pick(&[300_000, 0, 1_000_000]),
         ..DiskConditions::default()
     }
-}
-
-fn target(builder: &mut PlanBuilder) -> Selector {
-    let one = Selector::All.any(1);
-    let all = [
-        Selector::Leader,
-        Selector::Leader,
-        Selector::Followers.any(1),
-        one,
-        Selector::MostDivergent,
-    ];
-    builder.rng.pick(&all).clone()
-}
-
-fn partition(builder: &mut PlanBuilder) -> (Action, Option<Action>) {
-    let who = target(builder);
-    let act = match builder.rng.below(4) {
-        0 => Action::DisconnectFromServers(who),
-        1 => Action::Partition(vec![who]),
-        2 => Action::Cut { from: who.clone(), to: who.not() },
-        _ => Action::Cut { from: who.clone().not(), to: who },
-    };
-    (act, Some(Action::Heal))
-}
-
-fn crash(builder: &mut PlanBuilder) -> (Action, Option<Action>) {
-    let who = if builder.rng.chance(150_000) { Selector::All } else { target(builder) };
-    (
-        Action::Crash { who, power: builder.rng.chance(500_000) },
-        Some(Action::Restart(Selector::All)),
-    )
-}
-
-fn crash_at(builder: &mut PlanBuilder) -> (Action, Option<Action>) {
-    let effects = [Effect::Send, Effect::Write, Effect::Sync, Effect::Emit, Effect::Rename];
-    let act = Action::CrashAt {
-        who: target(builder),
-        effect: *builder.rng.pick(&effects),
-        on: String::new(),
-        nth: builder.rng.in_range(1..=8) as u32,
-        edge: *builder.rng.pick(&[CrashTiming::Before, CrashTiming::After]),
-        power: builder.rng.chance(600_000),
-        back_after: Some(SimDuration::micros(builder.rng.in_range(0..=20_000))),
-    };
-    (act, None)
-}
-
-fn pause(builder: &mut PlanBuilder) -> (Action, Option<Action>) {
-    (Action::Pause(target(builder)), Some(Action::Resume(Selector::All)))
-}
-
-fn clock(builder: &mut PlanBuilder) -> (Action, Option<Action>) {
-    let by = SimDuration::millis(builder.rng.in_range(10..=1_000));
-    (Action::ClockJump { who: target(builder), by }, None)
-}
-
-fn stall(builder: &mut PlanBuilder) -> (Action, Option<Action>) {
-    let span = SimDuration::millis(builder.rng.in_range(50..=3_000));
-    (Action::StallDisk { who: target(builder), span }, None)
-}
-
-fn transfer(_: &mut PlanBuilder) -> (Action, Option<Action>) {
-    (Action::Transfer { to: Selector::Followers.any(1) }, None)
 }

@@ -11,7 +11,14 @@ mod lock_delays;
 mod power_failures;
 #[doc(hidden)]
 pub mod small_limits;
+mod table;
 pub mod waivers;
+
+/// For the packages of shardlab. These items may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::table::{Episode, FaultDraw, FaultKind, FaultProfile, SystemShape};
+}
 
 use builder::PlanBuilder;
 use sim_model::checks::CheckInfo;

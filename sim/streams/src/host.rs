@@ -4,12 +4,12 @@
 //! `Env` while it holds that lock.
 
 use crate::connection::{ConnectionEnd, StreamError, WINDOW, wake};
-use crate::network::{Kernels, LostPeer};
-use crate::segment::{EndId, Segment, SegmentContent, SocketAddrV4};
+use crate::network::{FaultChances, Kernels, LostPeer};
+use crate::segment::{EndId, Ipv4Addr, Segment, SegmentContent, SocketAddrV4};
 use crate::timers::KeepAlive;
 use bytes::Bytes;
 use labrpc::sim::{DropReason, Observed, SimCommand, View};
-use labrpc::{Env, Rng, Time, lock};
+use labrpc::{Env, NodeId, Rng, Time, lock};
 use std::future::poll_fn;
 use std::io::Read;
 use std::pin::Pin;
@@ -36,18 +36,28 @@ impl StreamNetwork {
         lock(&self.0).follows_linux = true;
     }
 
-    /// From now on, this share of the data segments between nodes break their connection.
-    pub fn set_reset_chance(&self, ppm: u32) {
-        lock(&self.0).reset_chance = ppm;
+    /// Gives each node a new address whenever it restarts.
+    pub fn change_addresses(&self) {
+        lock(&self.0).addresses.get_or_insert_default();
+    }
+
+    /// From now on, faults strike with these chances.
+    pub fn set_fault_chances(&self, chances: FaultChances) {
+        lock(&self.0).chances = chances;
     }
 
     /// Call this once in each boot. The streams then receive all one-way messages of the node.
     pub fn attach(&self, env: &Env) -> StreamHost {
         let now = env.now();
         let splits = Arc::new(Mutex::new(env.rng("split reads")));
+        let lookups = Arc::new(Mutex::new(env.rng("failed lookups")));
         lock(&self.0).boot(env.id(), env.boot(), now);
-        let host = StreamHost { network: self.clone(), env: env.clone(), splits };
-        env.spawn(host.clone().serve());
+        let host = StreamHost { network: self.clone(), env: env.clone(), splits, lookups };
+        let follows_linux = lock(&self.0).follows_linux;
+        match follows_linux {
+            true => env.spawn_in_kernel(host.clone().serve()),
+            false => env.spawn(host.clone().serve()),
+        }
         host
     }
 
@@ -91,9 +101,19 @@ pub struct StreamHost {
     network: StreamNetwork,
     env: Env,
     splits: Arc<Mutex<Rng>>,
+    lookups: Arc<Mutex<Rng>>,
 }
 
 impl StreamHost {
+    /// The address of a node, or `None` if the name server fails for the moment. A node always
+    /// finds its own name, which would be in `/etc/hosts`.
+    pub fn look_up(&self, node: NodeId) -> Option<Ipv4Addr> {
+        let is_own = node == self.env.id();
+        let kernels = lock(&self.network.0);
+        let fails = !is_own && lock(&self.lookups).chance(kernels.chances.failed_lookup);
+        (!fails).then(|| kernels.address(node))
+    }
+
     /// Port 0 stands for a free one.
     ///
     /// # Errors

@@ -24,14 +24,15 @@ mod timers;
 pub mod internal {
     pub use crate::connection::StreamError;
     pub use crate::host::{ByteStream, StreamHost, StreamListener, StreamNetwork};
-    pub use crate::network::address_of;
+    pub use crate::network::{FaultChances, address_of};
     pub use crate::segment::{Ipv4Addr, Segment, SegmentContent, SocketAddrV4};
     pub use crate::servers::client::{MethodCaller, ServerClient, shown};
     pub use crate::servers::load::{LoadChecks, ServerLoad};
     pub use crate::servers::operation::{
         APPEND, DELETE, GET, MethodCall, MethodOutcome, PUT, STORE_CALLS, SWAP,
     };
-    pub use crate::servers::workload::{ServerFault, ServerWorkload, all_faults, host_name};
+    pub use crate::servers::workload::{ServerWorkload, host_name};
     pub use crate::servers::{plans, requests};
     pub use crate::timers::KeepAlive;
+    pub use sim_scenarios::internal::FaultKind;
 }

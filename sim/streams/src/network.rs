@@ -17,9 +17,18 @@ const BACKLOG: usize = 4_096;
 /// The reset from a machine without a process takes this long.
 const RESET_DELAY: Duration = Duration::from_millis(2);
 
-/// Node 1 has the address 10.0.0.1, and so on.
+/// Node 1 starts with the address 10.0.0.1, and so on.
 pub fn address_of(node: NodeId) -> Ipv4Addr {
     Ipv4Addr::from_bits(SUBNET.to_bits() + node.0)
+}
+
+/// The faults that strike by chance, in ppm.
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+pub struct FaultChances {
+    /// The share of the data segments between nodes that break their connection.
+    pub reset: u32,
+    /// The share of the lookups of another node that fail.
+    pub failed_lookup: u32,
 }
 
 fn reaches(dialled: SocketAddrV4, listener: &SocketAddrV4) -> bool {
@@ -63,8 +72,9 @@ pub(crate) struct Kernels {
     pub(crate) cut_off: Vec<LostPeer>,
     /// The setting `linux_tcp`.
     pub(crate) follows_linux: bool,
-    /// The share of data segments that break their connection, in ppm.
-    pub(crate) reset_chance: u32,
+    pub(crate) chances: FaultChances,
+    /// With the setting `address_changes`: the address of each node in its latest boot.
+    pub(crate) addresses: Option<BTreeMap<NodeId, Ipv4Addr>>,
     dialled: BTreeMap<NodeId, u32>,
 }
 
@@ -80,6 +90,16 @@ impl Kernels {
         };
         self.running.insert(node, kernel);
         self.killed.remove(&node);
+        if let Some(addresses) = &mut self.addresses {
+            let [a, b, _, host] = address_of(node).octets();
+            addresses.insert(node, Ipv4Addr::new(a, b, (boot.0 - 1) as u8, host));
+        }
+    }
+
+    /// The address that a node has now. Its last byte is always the number of the node.
+    pub(crate) fn address(&self, node: NodeId) -> Ipv4Addr {
+        let changed = self.addresses.as_ref().and_then(|it| it.get(&node));
+        changed.copied().unwrap_or(address_of(node))
     }
 
     /// Returns the other ends of the node's connections.
@@ -104,10 +124,10 @@ impl Kernels {
     /// Returns the port. For port 0, that is a free one.
     pub(crate) fn listen(&mut self, node: NodeId, at: SocketAddrV4) -> Result<u16, StreamError> {
         let ip = *at.ip();
-        let ports = &mut self.kernel(node).ports;
-        if !(ip.is_unspecified() || ip.is_loopback() || ip == address_of(node)) {
+        if !(ip.is_unspecified() || ip.is_loopback() || ip == self.address(node)) {
             return Err(StreamError::AddressNotAvailable);
         }
+        let ports = &mut self.kernel(node).ports;
         // Nodes that share `localhost` need different ones.
         let mut free = EPHEMERAL_PORTS.rev().skip(100 * node.0 as usize);
         let overlaps =
@@ -127,19 +147,21 @@ impl Kernels {
         let ip = if to.ip().is_unspecified() { Ipv4Addr::LOCALHOST } else { *to.ip() };
         let to = SocketAddrV4::new(ip, to.port());
         let is_local = ip.is_loopback();
-        let peer = match ip.to_bits().wrapping_sub(SUBNET.to_bits()) {
+        let peer = match u32::from(ip.octets()[3]) {
             _ if is_local && self.kernel(node).ports.keys().any(|it| reaches(to, it)) => node,
             _ if is_local => {
                 let mut owners = self.port_owners.iter().flatten();
                 owners.find(|(it, _)| reaches(to, it)).map_or(node, |it| *it.1)
             }
-            number @ 1..64 => NodeId(number),
+            number @ 1..64 if self.address(NodeId(number)) == ip => NodeId(number),
             _ => return Err(StreamError::Unreachable),
         };
         let number = *self.dialled.entry(node).and_modify(|it| *it += 1).or_default();
         let port = EPHEMERAL_PORTS.start + (number % EPHEMERAL_PORTS.len() as u32) as u16;
-        let from =
-            SocketAddrV4::new(if is_local { Ipv4Addr::LOCALHOST } else { address_of(node) }, port);
+        let from = SocketAddrV4::new(
+            if is_local { Ipv4Addr::LOCALHOST } else { self.address(node) },
+            port,
+        );
         let id = EndId { node, peer, number, has_dialled: true };
         self.ends.insert(id, ConnectionEnd::new([from, to]));
         self.send(id, SegmentContent::Connect(from, to));
@@ -193,7 +215,7 @@ impl Kernels {
     /// Handles a segment from another node, unless the network breaks its connection instead.
     pub(crate) fn arrive_or_break(&mut self, segment: Segment, rng: &mut Rng) {
         let is_data = matches!(segment.content, SegmentContent::Data(_));
-        if is_data && self.is_open(segment.to) && rng.chance(self.reset_chance) {
+        if is_data && self.is_open(segment.to) && rng.chance(self.chances.reset) {
             self.reset(segment.to);
             let to = segment.to.other();
             self.post(Segment { to, place: None, content: SegmentContent::Broken });

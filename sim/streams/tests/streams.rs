@@ -5,7 +5,9 @@ use labrpc::sim::{
     SimDuration, SimHandle, View,
 };
 use labrpc::{Env, NodeId, lock};
-use sim_streams::internal::{ByteStream, KeepAlive, StreamError, StreamHost, StreamNetwork};
+use sim_streams::internal::{
+    ByteStream, FaultChances, KeepAlive, StreamError, StreamHost, StreamNetwork,
+};
 use std::future::poll_fn;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -292,7 +294,7 @@ fn connections_to_a_silent_machine_time_out_as_on_linux() {
 fn the_network_resets_a_connection_between_live_processes_and_the_error_comes_once() {
     as_client(0, |it| async move {
         let stream = it.dial(ECHO).await.unwrap();
-        it.network.set_reset_chance(1_000_000);
+        it.network.set_fault_chances(FaultChances { reset: 1_000_000, failed_lookup: 0 });
         write(&stream, b"x").await.unwrap();
         assert_eq!(read(&stream).await, Err(StreamError::Reset));
         assert_eq!(read(&stream).await, Ok(Vec::new()));

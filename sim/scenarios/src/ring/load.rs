@@ -3,10 +3,11 @@
 use super::losses::{sample_losses, sample_storage};
 use super::story::{SLOPPY, ring_plan};
 use labrpc::Rng;
-use labrpc::sim::{CrashTiming, DiskConditions, DurationRange, Effect, SimDuration};
+use labrpc::sim::{DurationRange, SimDuration};
 use sim_kit::builder::{PlanBuilder, unreliable_network};
 use sim_kit::dsl::{ScriptSteps, idle_client};
-use sim_kit::faults::{self, Family};
+use sim_kit::faults;
+use sim_kit::internal::{FaultProfile, SystemShape};
 use sim_kit::{Requirement, Scenario, small_limits};
 use sim_model::plan::{Action, Client, Fault, KvOp, Op, Plan, RuleAction, Selector};
 use sim_model::system::MessageClass;
@@ -147,12 +148,7 @@ fn swarm(builder: &mut PlanBuilder) -> Plan {
         plan.disk = faults::disk(builder);
         plan.sampled.push(format!("disks that sync in at most {}", plan.disk.sync.max));
     }
-    for (name, family) in FAMILIES {
-        if builder.rng.chance(250_000) && (abilities.safe_collection || *name != LATE_OBJECTS) {
-            faults::add_family(builder, &mut plan, *family, DURATION);
-            plan.sampled.push(format!("faults: {name}"));
-        }
-    }
+    add_random_faults(builder, &mut plan, 250_000);
     let rng = &mut builder.rng;
     if plan.knobs.ring.spares > 0 || (rng.chance(150_000) && abilities.moves) {
         sample_moves(rng, &mut plan);
@@ -299,35 +295,15 @@ fn lose_disk(rng: &mut Rng, plan: &mut Plan) {
     then(rng.below(1_000_000), Action::Restart(who));
 }
 
-const LATE_OBJECTS: &str = "late objects";
-
-pub(super) const FAMILIES: &[(&str, Family)] = &[
-    ("partitions", partition),
-    ("crashes", |builder| {
-        let who = if builder.rng.chance(200_000) { Selector::All } else { Selector::All.any(1) };
-        let power = builder.rng.chance(700_000);
-        (Action::Crash { who, power }, Some(Action::Restart(Selector::All)))
-    }),
-    ("crashes at any effect", crash_at),
-    ("pauses", |_| (Action::Pause(Selector::All.any(1)), Some(Action::Resume(Selector::All)))),
-    ("clock jumps", |builder| {
-        let by = SimDuration::millis(builder.rng.in_range(10..=10_000));
-        (Action::ClockJump { who: Selector::All.any(1), by }, None)
-    }),
-    ("disks that stall", |builder| {
-        let span = SimDuration::millis(builder.rng.in_range(50..=3_000));
-        (
-            Action::StallDisk { who: Selector::All.any(builder.rng.in_range(1..=3) as u32), span },
-            None,
-        )
-    }),
-    ("failing disks", |_| {
-        let conditions = DiskConditions { sync_error: 300_000, ..DiskConditions::default() };
-        let healthy = Action::Disk { who: Selector::All, conditions: DiskConditions::default() };
-        (Action::Disk { who: Selector::All.any(1), conditions }, Some(healthy))
-    }),
-    (LATE_OBJECTS, late_objects),
-];
+/// Adds some of the common faults, and late objects. `ppm` is the usual chance of each.
+pub(super) fn add_random_faults(builder: &mut PlanBuilder, plan: &mut Plan, ppm: u32) {
+    let profile = FaultProfile::all_except(SystemShape::Ring, &[]);
+    profile.add_some(plan, &mut builder.rng, DURATION, ppm);
+    if builder.rng.chance(ppm) && builder.ring_abilities.safe_collection {
+        faults::add_family(builder, plan, late_objects, DURATION);
+        plan.sampled.push("faults: late objects".into());
+    }
+}
 
 pub(super) fn partition(builder: &mut PlanBuilder) -> (Action, Option<Action>) {
     let some = Selector::All.any(builder.rng.in_range(1..=2) as u32);
@@ -336,21 +312,6 @@ pub(super) fn partition(builder: &mut PlanBuilder) -> (Action, Option<Action>) {
         _ => Action::Partition(vec![some]),
     };
     (action, Some(Action::Heal))
-}
-
-fn crash_at(builder: &mut PlanBuilder) -> (Action, Option<Action>) {
-    let rng = &mut builder.rng;
-    let effects = [Effect::Send, Effect::Reply, Effect::Write, Effect::Sync, Effect::Rename];
-    let action = Action::CrashAt {
-        who: Selector::All.any(*rng.pick(&[1, 3])),
-        effect: *rng.pick(&effects),
-        on: String::new(),
-        nth: rng.in_range(1..=8) as u32,
-        edge: *rng.pick(&[CrashTiming::Before, CrashTiming::After]),
-        power: rng.chance(700_000),
-        back_after: Some(SimDuration::micros(rng.below(20_000))),
-    };
-    (action, None)
 }
 
 /// Some messages with objects take seconds, so that later writes and collections overtake them.

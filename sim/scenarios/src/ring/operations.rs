@@ -1,7 +1,7 @@
 //! The swarm in which operators run the procedures of a ring: under faults, two at once,
 //! interrupted and repeated. Each seed tells one of the stories in `operator_stories`.
 
-use super::load::{DURATION, FAMILIES, sample_clients, sample_quorums};
+use super::load::{DURATION, add_random_faults, sample_clients, sample_quorums};
 use super::losses::sample_storage;
 use super::operator_stories::STORIES;
 use super::story::ring_plan;
@@ -174,12 +174,10 @@ impl OperatorStage<'_> {
             plan.disk = faults::disk(builder);
             plan.sampled.push(format!("disks that sync in at most {}", plan.disk.sync.max));
         }
-        let restarts: (&str, faults::Family) = ("quick restarts", quick_restart);
-        for (name, family) in FAMILIES.iter().chain([&restarts]) {
-            if builder.rng.chance(if *name == restarts.0 { 2 * ppm } else { ppm }) {
-                faults::add_family(builder, plan, *family, DURATION);
-                plan.sampled.push(format!("faults: {name}"));
-            }
+        add_random_faults(builder, plan, ppm);
+        if builder.rng.chance(2 * ppm) {
+            faults::add_family(builder, plan, quick_restart, DURATION);
+            plan.sampled.push("faults: quick restarts".into());
         }
         plan.bind("running", Selector::Up);
         plan.act(Action::Crash { who: Selector::Up, power: true });

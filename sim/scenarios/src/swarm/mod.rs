@@ -26,6 +26,7 @@ use labrpc::sim::{DiskConditions, DurationRange, NetConditions, SimDuration};
 use sim_kit::Requirement;
 use sim_kit::builder::{FocusChoice, PlanBuilder};
 use sim_kit::dsl::idle_client;
+use sim_kit::internal::{FaultKind, FaultProfile, SystemShape};
 use sim_kit::{Origin, Scenario, Suite, faults, small_limits};
 use sim_model::plan::{Action, Engines, Fault, Knobs, KvOp, Op, Plan, ReadMode, Selector};
 use std::time::Duration;
@@ -342,19 +343,12 @@ fn add_faults(builder: &mut PlanBuilder, mut plan: Plan, systems: &[AppliesTo]) 
     add_nemeses(builder, &mut plan, systems);
     // Leases require clocks that stay within a range of rates and never jump.
     let leases = plan.knobs.reads == ReadMode::Lease;
-    for (name, family) in faults::FAMILIES {
-        let jumps = *name == "clock jumps";
-        if builder.rng.chance(250_000) && !(leases && jumps) {
-            faults::add_family(builder, &mut plan, *family, FAULT_DURATION);
-            summarize(&mut plan, format!("faults: {name}"));
-        }
-    }
+    let excluded = leases.then_some(FaultKind::Clocks);
+    let mut profile = FaultProfile::all_except(SystemShape::Raft, excluded.as_slice());
+    profile.survives_stale_cache = builder.supports(settings::FAILED_SYNC_KEEPS_CACHE.name);
+    profile.add_some(&mut plan, &mut builder.rng, FAULT_DURATION, 250_000);
     if !leases {
         add_long_clock_jumps(builder, &mut plan, FAULT_DURATION);
-    }
-    if builder.rng.chance(200_000) {
-        failing_disks(builder, &mut plan);
-        summarize(&mut plan, "faults: failing disks".into());
     }
     if builder.rng.chance(150_000) {
         busy_servers(builder, &mut plan);
@@ -379,7 +373,9 @@ fn add_faults(builder: &mut PlanBuilder, mut plan: Plan, systems: &[AppliesTo]) 
 fn start_calmly(builder: &mut PlanBuilder, plan: &mut Plan, first_fault: usize) {
     let millis = if plan.groups > 1 { 3_000 } else { 2_000 };
     builder.spec.set(settings::TRIGGERS_FROM_MILLIS.name, millis);
-    for fault in &mut plan.faults[first_fault..] {
+    let strikes_first_start =
+        |it: &Fault| it.at == SimDuration::ZERO && matches!(it.action, Action::CrashAt { .. });
+    for fault in plan.faults[first_fault..].iter_mut().filter(|it| !strikes_first_start(it)) {
         fault.at.0 += Duration::from_millis(millis);
     }
     for op in plan.clients.iter_mut().filter_map(|client| client.ops.first_mut()) {
@@ -454,36 +450,6 @@ fn slow_services(builder: &mut PlanBuilder, plan: &mut Plan) {
         let action = Action::SlowService { who: Selector::All, lag: plan.knobs.apply_lag };
         plan.faults.push(Fault { at: SimDuration::micros(fast), action });
         at = fast + builder.rng.in_range(100_000..=2_000_000);
-    }
-}
-
-/// Disks fail or fill up from time to time. A server stops at the first error, and restarts when
-/// its disk works again.
-fn failing_disks(builder: &mut PlanBuilder, plan: &mut Plan) {
-    if builder.supports(settings::FAILED_SYNC_KEEPS_CACHE.name)
-        && builder.separate_rng("failed syncs").chance(500_000)
-    {
-        builder.spec.set(settings::FAILED_SYNC_KEEPS_CACHE.name, 1);
-    }
-    let mut at = builder.rng.in_range(500_000..=4_000_000);
-    while at < FAULT_DURATION.0.as_micros() as u64 {
-        let conditions = match builder.rng.below(3) {
-            0 => DiskConditions { write_error: 300_000, ..plan.disk.clone() },
-            1 => DiskConditions { sync_error: 300_000, ..plan.disk.clone() },
-            _ => DiskConditions {
-                capacity: Some(builder.rng.in_range(100..=20_000)),
-                ..plan.disk.clone()
-            },
-        };
-        let who = builder.rng.pick(&[Selector::Leader, Selector::All.any(1)]).clone();
-        let well = at + builder.rng.in_range(100_000..=3_000_000);
-        let acts = [
-            (at, Action::Disk { who, conditions }),
-            (well, Action::Disk { who: Selector::All, conditions: plan.disk.clone() }),
-            (well + 10_000, Action::Restart(Selector::All)),
-        ];
-        plan.faults.extend(acts.map(|(at, action)| Fault { at: SimDuration::micros(at), action }));
-        at = well + builder.rng.in_range(500_000..=5_000_000);
     }
 }
 

@@ -13,6 +13,9 @@ use std::time::Duration;
 use timeline::text::printable;
 
 const PAUSE: Duration = Duration::from_millis(500);
+/// How long the last client retries while a server is out of service. It only wants to read what
+/// the others still serve.
+const FAILOVER: Duration = Duration::from_secs(2);
 /// The values of the last client have numbers from here on, which no plan reaches.
 const FINAL_VALUES: u64 = 1_000_000;
 const SHOWN_BYTES: usize = 400;
@@ -148,7 +151,7 @@ impl ServerClient {
         values: &mut std::ops::RangeFrom<u64>,
     ) -> Result<(), String> {
         let recovery = self.load.recovery;
-        let deadline = self.env.now() + recovery;
+        let start = self.env.now();
         loop {
             let mut result = Ok(());
             for (name, value) in names.iter().zip(&mut *values) {
@@ -156,7 +159,14 @@ impl ServerClient {
                 result = self.call(&op).await.map_err(|why| (name, why));
             }
             let Err((name, why)) = result else { return Ok(()) };
-            if self.env.now() >= deadline {
+            let waited = self.env.now().since(start);
+            if waited >= FAILOVER
+                && let Some(server) = self.load.referee.server_out_of_service()
+            {
+                self.load.waive_availability(server);
+                return Ok(());
+            }
+            if waited >= recovery {
                 return Err(format!(
                     "while no fault is active, `{name}` fails for {recovery:?} at a client whose \
                      first host is {}: {why}",

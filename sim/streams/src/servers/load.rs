@@ -4,9 +4,10 @@ use super::operation::{APPEND, GET, PUT};
 use super::plans;
 use super::workload::ServerWorkload;
 use crate::host::StreamNetwork;
+use crate::network::FaultChances;
 use crate::timers::LONGEST_BACKOFF;
 use bytes::Bytes;
-use labrpc::settings::{CONNECTION_RESETS, LINUX_TCP};
+use labrpc::settings::{ADDRESS_CHANGES, CONNECTION_RESETS, LINUX_TCP, NAME_FAILURES};
 use labrpc::sim::{Observed, View};
 use labrpc::{NodeId, Time, lock};
 use sim_model::checks::CheckInfo;
@@ -48,6 +49,7 @@ pub(super) struct LoadState {
     /// The methods that have succeeded.
     pub(super) proven: BTreeSet<String>,
     pub(super) keys: BTreeSet<String>,
+    is_availability_waived: bool,
 }
 
 impl ServerLoad {
@@ -62,12 +64,19 @@ impl ServerLoad {
         let talkers = workload.servers().filter(|_| workload.servers_talk && workload.nodes > 1);
         let loners = Arc::new(Mutex::new(talkers.collect()));
         let setting = |name| plan.settings().get(name).copied().unwrap_or(0);
-        let reset_chance = setting(CONNECTION_RESETS.name) as u32;
+        let chances = FaultChances {
+            reset: setting(CONNECTION_RESETS.name) as u32,
+            failed_lookup: setting(NAME_FAILURES.name) as u32,
+        };
+        if setting(ADDRESS_CHANGES.name) == 1 {
+            network.change_addresses();
+        }
         let mut recovery = RECOVERY;
-        if setting(LINUX_TCP.name) == 1 || reset_chance > 0 {
+        if setting(LINUX_TCP.name) == 1 || chances.reset > 0 {
             network.follow_linux();
             // After a long outage, TCP itself may wait this long before it tries again.
-            if workload.duration.0 > RECOVERY / 2 {
+            let fault_times = plan.faults.iter().map(|it| it.at.0.saturating_sub(workload.start.0));
+            if fault_times.fold(workload.duration.0, Duration::max) > RECOVERY / 2 {
                 recovery += LONGEST_BACKOFF;
             }
         }
@@ -75,7 +84,7 @@ impl ServerLoad {
         referee.add_checker(Box::new(NetworkWatcher {
             servers: workload.nodes,
             load_time: start..start + workload.duration.0,
-            reset_chance,
+            chances,
             network: network.clone(),
             loners: Arc::clone(&loners),
         }));
@@ -87,6 +96,13 @@ impl ServerLoad {
         let creates = |name: &String| [PUT, APPEND].contains(&name.as_str());
         let is_store = self.workload.operations.keys().any(creates);
         lock(&self.state).proven.iter().any(|it| if is_store { creates(it) } else { it != GET })
+    }
+
+    pub(super) fn waive_availability(&self, server: NodeId) {
+        if !std::mem::replace(&mut lock(&self.state).is_availability_waived, true) {
+            let why = format!("{server} refuses to run on its damaged disk");
+            self.referee.unreached(format!("availability is not checked, because {why}"));
+        }
     }
 
     pub(super) fn report_idleness(&self, has_written: bool) {
@@ -106,11 +122,11 @@ impl ServerLoad {
 /// The servers that have exchanged no data with another one since the load began.
 type Loners = Arc<Mutex<BTreeSet<NodeId>>>;
 
-/// Tells the streams of crashes and resets, and notes which servers talk. It checks nothing.
+/// Tells the streams of faults, and notes which servers talk. It checks nothing.
 struct NetworkWatcher {
     servers: u32,
     load_time: Range<Time>,
-    reset_chance: u32,
+    chances: FaultChances,
     network: StreamNetwork,
     loners: Loners,
 }
@@ -122,9 +138,10 @@ impl RunChecker for NetworkWatcher {
 
     fn observe(&mut self, now: Time, seen: &Observed<'_>, world: &View<'_>, _: &mut CheckFailures) {
         self.network.observe(seen, world);
-        if self.reset_chance > 0 {
-            let chance = if self.load_time.contains(&now) { self.reset_chance } else { 0 };
-            self.network.set_reset_chance(chance);
+        let none = FaultChances::default();
+        if self.chances != none {
+            let is_loaded = self.load_time.contains(&now);
+            self.network.set_fault_chances(if is_loaded { self.chances } else { none });
         }
         if let Observed::Delivered { packet } = seen
             && packet.kind.name() == "data"

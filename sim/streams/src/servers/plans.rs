@@ -1,40 +1,45 @@
-//! Draws the load and the faults. A server does not say whether it leads, so the seed picks the
-//! victims.
+//! The scenarios of servers: their load, and which kinds of faults each run has.
 
 use super::operation::{GET, MethodCall, PUT};
-use super::workload::{ServerFault, ServerWorkload};
+use super::workload::ServerWorkload;
 use labrpc::Rng;
-use labrpc::settings::{CONNECTION_RESETS, LINUX_TCP};
-use labrpc::sim::{
-    CrashTiming, DiskConditions, DurationRange, Effect, NetConditions, RunLimits, SimDuration,
-    TRUE_RATE,
-};
+use labrpc::settings::{CONNECTION_RESETS, LINUX_TCP, NAME_FAILURES};
+use labrpc::sim::{DurationRange, RunLimits, SimDuration};
 use serde::Deserialize;
-use sim_model::plan::{Action, Client, Fault, KvOp, Op, Plan, Selector};
+use sim_model::plan::{Action, Client, KvOp, Op, Plan, Selector};
+use sim_scenarios::internal::{FaultKind, FaultProfile, SystemShape};
 use sim_scenarios::{PlanBuilder, Scenario};
 
 pub const NO_FAULTS: &str = "no-faults";
 pub const SWARM: &str = "swarm";
-/// The scenarios with one kind of fault. A description names the kinds by the same words.
-const SINGLE_FAULTS: [(ServerFault, &str, &str); 8] = [
-    (ServerFault::Partitions, "partitions", "Cut links between servers, and restore them."),
-    (ServerFault::Lossy, "lossy", "Lose and delay packets, which TCP sends again."),
-    (ServerFault::Pauses, "pauses", "Stop a server, and continue it later."),
-    (ServerFault::Kills, "kills", "Kill servers, also between two writes, and start them again."),
-    (ServerFault::PowerFailures, "power-failures", "The same, but unsynced writes may be lost."),
-    (ServerFault::SlowDisks, "slow-disks", "Let the syncs of a server take up to half a second."),
-    (ServerFault::Clocks, "clocks", "Let a clock run fast or slow, or jump ahead."),
-    (ServerFault::Resets, "resets", "Reset connections while data is in flight."),
-];
+const DISK_SWARM: &str = "disk-swarm";
 
 pub fn scenarios(load: &ServerWorkload, about_swarm: &'static str) -> Vec<Scenario> {
     // The system replaces this plan with that of `draw`.
     let empty = |builder: &mut PlanBuilder| builder.plan(1);
-    let chosen = SINGLE_FAULTS.iter().filter(|it| load.faults.contains(&it.0));
     let mut all = vec![Scenario::extended(NO_FAULTS, "Run only the load.", empty)];
-    all.extend(chosen.map(|(_, name, about)| Scenario::extended(name, about, empty)));
+    all.extend(survived(load).map(|kind| Scenario::extended(kind.name(), kind.about(), empty)));
     all.push(Scenario::swarm(SWARM, about_swarm, empty));
+    if survived(load).any(FaultKind::breaks_disks) {
+        all.push(Scenario::swarm(DISK_SWARM, "Let disks fail in one way for each run.", empty));
+    }
     all
+}
+
+/// In the order of the table, so that plans do not depend on the order of the user's list.
+fn survived(load: &ServerWorkload) -> impl Iterator<Item = FaultKind> {
+    FaultKind::ALL.iter().copied().filter(|kind| load.faults.contains(kind))
+}
+
+fn draw_kinds(load: &ServerWorkload, scenario: &str, rng: &mut Rng) -> Vec<FaultKind> {
+    let mut kinds = Vec::from_iter(survived(load).filter(|kind| match scenario {
+        SWARM => !kind.breaks_disks(),
+        DISK_SWARM => kind.breaks_disks(),
+        _ => kind.name() == scenario,
+    }));
+    rng.shuffle(&mut kinds);
+    kinds.truncate(if scenario == SWARM { rng.in_range(1..=4) as usize } else { 1 });
+    kinds
 }
 
 pub fn draw(load: &ServerWorkload, scenario: &str, seed: u64) -> Plan {
@@ -53,39 +58,24 @@ pub fn draw(load: &ServerWorkload, scenario: &str, seed: u64) -> Plan {
         // Each page is a write of its own, so a longer write can still survive in part.
         (plan.disk.keep, plan.disk.tear) = (500_000, 0);
     }
-    let start = load.start.0;
-    let duration = load.duration.0;
-    let end = (start + duration).as_millis() as u64;
-    let start = start.as_millis() as u64;
     plan.clients =
         clients(load, &mut Plan::rng(&format!("load of {scenario}"), seed), scenario == SWARM);
-    plan.sleep(SimDuration::millis(end));
-    let is_drawn =
-        |it: &&(_, &str, _)| it.1 == scenario || (scenario == SWARM && load.faults.contains(&it.0));
-    let mut kinds = Vec::from_iter(SINGLE_FAULTS.iter().filter(is_drawn));
-    rng.shuffle(&mut kinds);
-    kinds.truncate(rng.in_range(1..=3) as usize);
-    // Each kind has its own times, so faults of different kinds overlap.
-    for (kind, name, _) in &kinds {
-        plan.sampled.push(format!("faults: {name}"));
-        if *kind == ServerFault::Resets {
-            plan.set(CONNECTION_RESETS.name, *rng.pick(&[2_000, 10_000, 50_000]));
-            continue;
-        }
-        let tenth = (end - start) / 10;
-        let mut at = start + rng.below(3 * tenth);
-        while at < end {
-            let length = *rng.pick(&[tenth / 4, tenth, 3 * tenth]);
-            let until = end.min(at + rng.in_range(length / 4..=length));
-            let (fault, remedy) = fault_and_remedy(*kind, &plan, &mut rng, until - at);
-            for (at, action) in [(at, Some(fault)), (until, remedy)] {
-                plan.faults
-                    .extend(action.map(|action| Fault { at: SimDuration::millis(at), action }));
-            }
-            at = until + rng.in_range(tenth / 2..=2 * tenth * kinds.len() as u64);
-        }
-    }
-    plan.faults.sort_by_key(|it| it.at.0);
+    let profile = FaultProfile {
+        shape: SystemShape::Program,
+        survives: load.faults.clone(),
+        // Data that was readable vanishes later, which is a form of corruption.
+        survives_stale_cache: load.faults.contains(&FaultKind::Corruption),
+        keeps_state_on_disk: true,
+    };
+    let kinds = draw_kinds(load, scenario, &mut rng);
+    let end = SimDuration::millis((load.start.0 + load.duration.0).as_millis() as u64);
+    profile.add_kinds(&mut plan, &mut rng, &kinds, load.start..end);
+    // The final phase waits for the last action, but cannot end a stall.
+    let stalls = plan.faults.iter().filter_map(|fault| match fault.action {
+        Action::StallDisk { span, .. } => Some(SimDuration(fault.at.0 + span.0)),
+        _ => None,
+    });
+    plan.sleep(stalls.fold(end, SimDuration::max));
     plan
 }
 
@@ -111,7 +101,9 @@ pub fn check(load: &ServerWorkload, plan: &Plan, operations: &str) -> Result<(),
 pub(crate) fn is_undisturbed(load: &ServerWorkload, plan: &Plan) -> bool {
     let drawn = draw(load, NO_FAULTS, plan.seed);
     (&plan.clients, &plan.script, &plan.faults) == (&drawn.clients, &drawn.script, &drawn.faults)
-        && !plan.settings().contains_key(CONNECTION_RESETS.name)
+        && [CONNECTION_RESETS, NAME_FAILURES]
+            .iter()
+            .all(|it| !plan.settings().contains_key(it.name))
 }
 
 /// A swarm leaves some operations out and favours others, since some bugs need long series of few.
@@ -135,65 +127,4 @@ fn clients(load: &ServerWorkload, rng: &mut Rng, is_swarm: bool) -> Vec<Client> 
         });
         Client { talks_to: Selector::s(nth % load.nodes + 1), from: load.start, ops: ops.collect() }
     }))
-}
-
-/// The remedy is due after `millis`.
-fn fault_and_remedy(
-    kind: ServerFault,
-    plan: &Plan,
-    rng: &mut Rng,
-    millis: u64,
-) -> (Action, Option<Action>) {
-    let mut servers = Vec::from_iter((1..=plan.servers).map(Selector::s));
-    rng.shuffle(&mut servers);
-    let who = servers[0].clone();
-    let other = servers[servers.len() - 1].clone();
-    let (fault, remedy) = match kind {
-        ServerFault::Partitions if plan.servers > 1 && rng.below(4) == 0 => {
-            (Action::Cut { from: who, to: other }, Action::Heal)
-        }
-        ServerFault::Partitions => {
-            let more = rng.below((plan.servers / 2).max(1).into()) as usize;
-            let part = servers.into_iter().skip(1).take(more).fold(who, Selector::or);
-            (Action::Partition(vec![part]), Action::Heal)
-        }
-        ServerFault::Lossy => {
-            let delay = DurationRange::millis(1, 25);
-            let drop = *rng.pick(&[10_000, 50_000, 200_000]);
-            (
-                Action::Net(NetConditions { delay, drop, ..plan.net.clone() }),
-                Action::Net(plan.net.clone()),
-            )
-        }
-        ServerFault::Pauses => (Action::Pause(who.clone()), Action::Resume(who)),
-        ServerFault::Kills => return crash(who, false, rng, millis),
-        ServerFault::PowerFailures => return crash(who, true, rng, millis),
-        ServerFault::SlowDisks => {
-            let sync = DurationRange::millis(10, *rng.pick(&[100, 500]));
-            let disk = |conditions| Action::Disk { who: who.clone(), conditions };
-            (disk(DiskConditions { sync, ..plan.disk.clone() }), disk(plan.disk.clone()))
-        }
-        ServerFault::Clocks if rng.below(2) == 0 => {
-            return (Action::ClockJump { who, by: SimDuration::millis(millis) }, None);
-        }
-        ServerFault::Clocks => {
-            let rate = |ppm| Action::ClockRate { who: who.clone(), ppm };
-            (rate(*rng.pick(&[TRUE_RATE / 2, 2 * TRUE_RATE])), rate(TRUE_RATE))
-        }
-        ServerFault::Resets => unreachable!("resets are a setting of the whole run"),
-    };
-    (fault, Some(remedy))
-}
-
-fn crash(who: Selector, power: bool, rng: &mut Rng, millis: u64) -> (Action, Option<Action>) {
-    // The other servers can make up for what a minority loses.
-    let who = if rng.below(3) == 0 { Selector::All } else { who };
-    if rng.below(2) == 0 {
-        return (Action::Crash { who: who.clone(), power }, Some(Action::Restart(who)));
-    }
-    let effect = *rng.pick(&[Effect::Write, Effect::Sync, Effect::Send]);
-    let nth = rng.in_range(1..=8) as u32;
-    let edge = *rng.pick(&[CrashTiming::Before, CrashTiming::After]);
-    let back_after = Some(SimDuration::millis(millis));
-    (Action::CrashAt { who, effect, on: String::new(), nth, edge, power, back_after }, None)
 }

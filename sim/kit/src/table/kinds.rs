@@ -1,0 +1,91 @@
+//! The kinds of faults, by which a system says what it is not meant to survive.
+
+use serde::Deserialize;
+
+/// Declares a variant for each row, with its name and its description.
+macro_rules! kinds {
+    ($($kind:ident = $name:literal, $about:literal;)+) => {
+        /// A kind of fault that a system is meant to survive, or not.
+        #[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
+        #[non_exhaustive]
+        pub enum FaultKind {
+            $(
+                #[doc = $about]
+                #[serde(rename = $name)]
+                $kind,
+            )+
+        }
+
+        #[doc(hidden)]
+        impl FaultKind {
+            pub const ALL: &[FaultKind] = &[$(FaultKind::$kind),+];
+
+            /// Its name in configuration files, and that of the scenario with only this kind.
+            pub const fn name(self) -> &'static str {
+                match self {
+                    $(FaultKind::$kind => $name,)+
+                }
+            }
+
+            pub const fn about(self) -> &'static str {
+                match self {
+                    $(FaultKind::$kind => $about,)+
+                }
+            }
+        }
+    };
+}
+
+kinds! {
+    Partitions = "partitions", "Cut links between servers, and restore them.";
+    Lossy = "lossy", "Lose and delay packets.";
+    Pauses = "pauses", "Stop a process, and continue it later.";
+    Kills = "kills", "Kill servers, also between two writes, and start them again.";
+    PowerFailures = "power-failures", "Cut the power of servers, which may lose unsynced writes.";
+    SlowDisks = "slow-disks", "Let the syncs of a server take up to half a second.";
+    Clocks = "clocks", "Let a clock run fast or slow, or step the wall clock forwards or back.";
+    Resets = "resets", "Reset connections while data is in flight.";
+    NameFailures = "name-failures", "Let lookups of host names fail.";
+    AddressChanges = "address-changes", "Restart servers with new IP addresses.";
+    FirstStart = "first-start", "Crash servers while they create their files.";
+    HungDisks = "hung-disks", "Let a disk complete no write or sync for up to half a minute.";
+    FullDisks = "full-disks", "Fill the disk of a server, and free the space later.";
+    FailedWrites = "failed-writes", "Let some writes fail with an I/O error.";
+    FailedSyncs = "failed-syncs", "Let some syncs fail, and drop the writes that they covered.";
+    Corruption = "corruption", "Flip a bit in a file of one server while it is down.";
+    LostDisks = "lost-disks", "Restart one server with an empty disk.";
+}
+
+#[doc(hidden)]
+impl FaultKind {
+    /// What a program is assumed not to survive, unless it says otherwise. These kinds take
+    /// redundant copies or service discovery, so most correct programs would fail.
+    pub const RARELY_SURVIVED: &[FaultKind] =
+        &[Self::AddressChanges, Self::Corruption, Self::LostDisks];
+
+    /// All kinds but these, and those that include one of them.
+    pub fn all_except(excluded: &[FaultKind]) -> Vec<FaultKind> {
+        let is_excluded = |kind: &FaultKind| {
+            excluded.contains(kind) || (excluded.contains(&Self::Kills) && kind.ends_processes())
+        };
+        Self::ALL.iter().copied().filter(|kind| !is_excluded(kind)).collect()
+    }
+
+    /// Whether the disk returns errors or loses durable data. Such kinds get runs of their own,
+    /// because many programs fail in them at once, which would hide all other bugs.
+    pub fn breaks_disks(self) -> bool {
+        use FaultKind::*;
+        matches!(self, FullDisks | FailedWrites | FailedSyncs | Corruption | LostDisks)
+    }
+
+    fn ends_processes(self) -> bool {
+        use FaultKind::*;
+        self.breaks_disks() || matches!(self, PowerFailures | FirstStart | AddressChanges)
+    }
+
+    /// Whether a mishandled fault of this kind often goes unnoticed until a server restarts.
+    pub(super) fn shows_after_restart(self) -> bool {
+        use FaultKind::*;
+        matches!(self, NameFailures | HungDisks | FullDisks | FailedWrites | FailedSyncs)
+    }
+}
