@@ -10,6 +10,7 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches, ValueEnum};
 use labrpc::sim::Digest;
 use sim::cli::{OK, RunArgs, SUITE_COMMANDS, USAGE};
+use sim::internal::FaultKind::{Lossy, Partitions, Pauses};
 use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -178,7 +179,7 @@ impl<'a> ProgramCommand<'a> {
         let title = args.workload.map_or(name.into(), |it| format!("{name} {}", it.name()));
         if targets.ends_with(&MISPRINT) {
             targets.truncate(targets.len() - MISPRINT.len());
-            args.shape.nemesis.push(NemesisKind::Partition);
+            args.shape.nemesis.push(NemesisKind::PARTITION);
         }
         if !(args.shape.nemesis.is_empty() || scenarios.iter().all(|it| *it == NodeScenario::Swarm))
         {
@@ -291,8 +292,8 @@ impl<'a> ProgramCommand<'a> {
             executable(&self.file)?;
             return Err(format!("`{name}` needs runs that replay, unlike processes; {advice}"));
         };
-        if self.faults().any(|it| it == NodeScenario::PowerFailures) {
-            return Err(format!("a process has no simulated disk that could lose power; {advice}"));
+        if let Some(part) = self.faults().find_map(NodeScenario::missing_in_processes) {
+            return Err(format!("a process has no {part}; {advice}"));
         }
         let (run, mut words) = self.laboratory_options();
         words.push("--bin=FILE".into());
@@ -327,7 +328,7 @@ fn default_scenarios(shape: &RunShape, is_like_maelstrom: bool) -> Vec<NodeScena
     match &*shape.nemesis {
         [] if is_like_maelstrom => vec![NoFaults],
         [] if shape.availability.is_some() => vec![NoFaults, LongPartitions],
-        [] => vec![NoFaults, Partitions, Lossy, Pauses],
+        [] => vec![NoFaults, Only(Partitions), Only(Lossy), Only(Pauses)],
         chosen => chosen.iter().map(|it| it.scenario()).collect(),
     }
 }

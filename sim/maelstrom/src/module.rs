@@ -90,11 +90,13 @@ impl ProgramHost for ModuleHost {
             let GuestFailure { check, detail } = match &self.probes {
                 Some(probes) => {
                     let probes = probes.of_boot(ServiceObserver::of_code(&referee, &env));
-                    self.module.run_with_probes(env, (setup, probes), route).await
+                    self.module.run_with_probes(env.clone(), (setup, probes), route).await
                 }
-                None => self.module.run(env, setup, route).await,
+                None => self.module.run(env.clone(), setup, route).await,
             };
-            referee.violate(check, detail);
+            if !(check.id == "panic" && referee.excuses_exit(&env, &detail)) {
+                referee.violate(check, detail);
+            }
         });
     }
 

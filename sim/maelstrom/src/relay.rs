@@ -220,6 +220,11 @@ impl NodeRelay {
         }
         if reply.type_name() != Some(&format!("{asked}_ok")) || reply.in_reply_to() != Some(id) {
             let body = reply.quoted_body();
+            // A node that cannot use its files may refuse to start in this way instead of exiting.
+            let is_refusal = reply.type_name() == Some("error");
+            if is_refusal && self.cluster.referee.excuses_exit(&self.env, &body) {
+                return Ok(());
+            }
             return Err(format!(
                 "answered `{asked}` with `{body}`; the reply is `{asked}_ok` with `in_reply_to`"
             ));

@@ -1,11 +1,14 @@
 //! The form of a plan, for processes and modules alike.
 //!
 //! The first step hands the [`RunRules`] to client 1, which waits until the cluster serves. The
-//! load and the faults begin after that.
+//! load and the faults begin after that, except for crashes in the first start.
 
+mod faults;
 mod load;
 pub mod options;
 mod scenarios;
+#[cfg(test)]
+mod tests;
 
 pub use scenarios::{NemesisKind, NodeScenario};
 
@@ -111,12 +114,23 @@ impl RunRules {
 
 /// A hash of the load and the faults, small enough for any reader of JSON.
 pub fn fingerprint(plan: &Plan) -> u64 {
-    let text = serde_json::to_string(&(&plan.clients, &plan.script[2..]));
+    let mut script = plan.script[2..].to_vec();
+    script.extend(plan.faults.iter().map(|fault| Step::Do(fault.action.clone())));
+    for step in &mut script {
+        // The suite draws these two after the fingerprint is taken.
+        if let Step::Do(Action::Disk { conditions, .. }) = step {
+            conditions.keep = 0;
+            conditions.tear = 0;
+        }
+    }
+    let text = serde_json::to_string(&(&plan.clients, &script));
     Plan::rng(&text.expect("a plan serializes to JSON"), 0).below(1 << 53)
 }
 
 fn actions(plan: &Plan) -> impl Iterator<Item = &Action> {
-    plan.script.iter().skip(2).filter_map(|it| if let Step::Do(it) = it { Some(it) } else { None })
+    let steps = plan.script.iter().skip(2);
+    let scripted = steps.filter_map(|it| if let Step::Do(it) = it { Some(it) } else { None });
+    plan.faults.iter().map(|fault| &fault.action).chain(scripted)
 }
 
 fn networks(plan: &Plan) -> impl Iterator<Item = &NetConditions> {
@@ -127,13 +141,19 @@ fn networks(plan: &Plan) -> impl Iterator<Item = &NetConditions> {
 
 /// Whether a request may get no reply from any program.
 pub fn loses_requests(plan: &Plan) -> bool {
+    use Action::*;
     networks(plan).any(|net| net.drop > 0)
-        || actions(plan).any(|it| matches!(it, Action::Pause(_) | Action::Crash { .. }))
+        || actions(plan).any(|it| {
+            matches!(it, Pause(_) | Crash { .. } | CrashAt { .. } | Disk { .. } | StallDisk { .. })
+        })
 }
 
 pub fn has_faults(plan: &Plan) -> bool {
+    use Action::*;
     loses_requests(plan)
-        || actions(plan).any(|it| matches!(it, Action::Partition(_) | Action::Cut { .. }))
+        || actions(plan)
+            .any(|it| matches!(it, Partition(_) | Cut { .. } | DisconnectFromServers(_)))
+        || actions(plan).any(|it| matches!(it, ClockJump { .. } | ClockRate { .. }))
 }
 
 /// Refuses a plan that the clients cannot execute, or whose verdict would be false.
@@ -151,8 +171,16 @@ pub fn check(workload: Workload, plan: &Plan) -> Result<(), String> {
     require(has_size, "the plan must have one group, with the `servers` of script[0]")?;
     require(plan.spare_node().0 <= MAX_NODES + 2, "the plan has too many clients")?;
     require(plan.final_phase.serve, "`final_phase.serve` must be true, because it has the checks")?;
-    let is_scripted = plan.faults.is_empty() && plan.triggers.is_empty();
-    require(is_scripted, "`faults` and `triggers` must be empty; put faults into the script")?;
+    let is_in_first_start = plan.faults.iter().all(|fault| {
+        fault.at == SimDuration::ZERO
+            && matches!(fault.action, Action::CrashAt { back_after: Some(_), .. })
+    });
+    require(
+        is_in_first_start && plan.triggers.is_empty(),
+        "`faults` and `triggers` must be empty, except as in `first-start`; put faults into the \
+         script",
+    )?;
+    require(awaits_stalls(plan), "each `stall-disk` must be followed by a `sleep` that covers it")?;
     let is_unique = networks(plan).all(|net| net.duplicate == 0);
     require(is_unique, "`duplicate` must be 0, because a node cannot detect a repeated request")?;
     require(rules.availability_ppm == 0 || !loses_requests(plan), ONLY_PARTITIONS)?;
@@ -174,11 +202,22 @@ pub fn check(workload: Workload, plan: &Plan) -> Result<(), String> {
     Ok(())
 }
 
+/// A disk that still hangs at a restart or in the final phase would make any program time out.
+fn awaits_stalls(plan: &Plan) -> bool {
+    plan.script.iter().enumerate().all(|(nth, step)| {
+        let Step::Do(Action::StallDisk { span, .. }) = step else { return true };
+        matches!(plan.script.get(nth + 1), Some(Step::Sleep(time)) if time >= span)
+    })
+}
+
 fn is_supported(step: &Step) -> bool {
     use Action::*;
     match step {
         Step::Do(Cut { .. } | Restore { .. } | Partition(_) | Heal | Net(_))
         | Step::Do(Crash { .. } | Restart(_) | Pause(_) | Resume(_))
+        | Step::Do(DisconnectFromServers(_) | CrashAt { .. } | ClockJump { .. })
+        | Step::Do(ClockRate { .. } | Disk { .. } | StallDisk { .. })
+        | Step::Do(Corrupt { safely: false, .. } | Wipe { safely: false, .. })
         | Step::Sleep(_) => true,
         Step::Do(Rule { classes, action: RuleAction::Delay(_), .. }) => classes.is_empty(),
         _ => false,

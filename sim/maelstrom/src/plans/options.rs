@@ -196,7 +196,7 @@ impl RunShape {
                 return Err(format!("--{option} has no effect on `{}`; omit it", workload.name()));
             }
         }
-        if self.nemesis_interval.is_some() && !self.nemesis.contains(&NemesisKind::Partition) {
+        if self.nemesis_interval.is_some() && !self.nemesis.contains(&NemesisKind::PARTITION) {
             return Err("--nemesis-interval needs `--nemesis partition`".into());
         }
         if self.servers() + self.clients() > MAX_NODES {

@@ -28,6 +28,8 @@ fn an_option_that_cannot_apply_is_refused() {
         ("echo --nodes 60", "lower --concurrency"),
         ("echo --rate 100000", "change --rate"),
         ("echo --nemesis power", "no simulated disk"),
+        ("echo --scenario full-disks", "no simulated disk"),
+        ("echo --nemesis clocks", "no simulated clock"),
         ("echo --nemesis kill --scenario lossy", "omit one"),
         ("echo --availability total --scenario lossy", "allows only partitions"),
     ] {

@@ -52,7 +52,7 @@ fn each_checker_passes_the_example_and_catches_its_mistake() {
             "step-by-step",
             "G1",
         ),
-        ("g-set --nodes 1 --nemesis power --arg journal", "no-sync", "complete-set"),
+        ("g-set --nodes 1 --nemesis power --seeds 4 --arg journal", "no-sync", "complete-set"),
     ];
     for (line, mistake, text) in cases.into_iter().filter(|_| has_go()) {
         run(&format!("{line} --time 2 --rate 100")).expect(OK, "messages per operation");
@@ -112,6 +112,17 @@ fn a_module_says_where_its_logs_are() {
 fn a_kill_keeps_unsynced_files() {
     if has_go() {
         run("g-set --nodes 1 --time 2 --nemesis kill -- no-sync").expect(OK, "kills, seed 0");
+    }
+}
+
+#[test]
+fn a_journal_survives_disk_errors_by_exiting_but_not_the_loss_of_its_only_copy() {
+    if has_go() {
+        let line = "g-set --nodes 1 --time 2 --arg journal --nemesis";
+        let faults =
+            "clocks,slow-disks,hung-disks,first-start,full-disks,failed-writes,failed-syncs";
+        run(&format!("{line} {faults}")).expect(OK, "7 runs");
+        run(&format!("{line} lost-disks")).expect(VIOLATION, "complete-set");
     }
 }
 

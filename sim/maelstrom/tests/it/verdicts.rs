@@ -25,16 +25,16 @@ fn raft_passes_under_partitions_and_message_loss() {
 #[test]
 fn stale_reads_are_caught_and_the_files_show_the_run_that_failed() {
     let trial =
-        NodeTrial::run(Some("examples/stale_reads.py"), "lin-kv --time 3 --scenario partitions");
+        NodeTrial::run(Some("examples/stale_reads.py"), "lin-kv --time 3 --nemesis partition");
     trial.expect(VIOLATION, NOT_LINEARIZABLE);
     assert!(!trial.output.contains("Replay:"), "{}", trial.output);
-    let file = |name: &str| trial.file(&format!("lin-kv-partitions-0.1/{name}"));
+    let file = |name: &str| trial.file(&format!("lin-kv-long-partitions-0.1/{name}"));
     assert!(
         trial.output.lines().take(2).eq(file("report.txt").lines().take(2)),
         "{}",
         trial.output
     );
-    assert!(file("run.html").contains("lin-kv partitions, seed 0"));
+    assert!(file("run.html").contains("lin-kv long-partitions, seed 0"));
     let history = History::parse(&file("history.jsonl"), ObjectModel::Kv).unwrap();
     let verdict = sim::lin::check(&history, &sim::lin::Kv, sim::lin::Limits::default());
     assert!(matches!(verdict, sim::lin::Verdict::Violated(_)), "{verdict:?}");

@@ -27,7 +27,8 @@ impl WorkloadClient {
             self.env.sleep(RECOVERY).await;
         }
         self.report_figures();
-        self.is_final = true;
+        // The others cannot converge on what only a server that is out of service knows.
+        self.is_final = self.requires_availability();
         match workload {
             Echo | UniqueIds => _ = self.insist(&[workload.probe()], AFTER_FAULTS).await,
             LinKv => self.verify_registers().await,
@@ -60,6 +61,9 @@ impl WorkloadClient {
         } else {
             return;
         };
+        if !self.requires_availability() {
+            return;
+        }
         let found = format!("only {count} of {attempts} operations succeeded");
         if fingerprint(plan) == rules.fingerprint {
             referee
@@ -98,7 +102,7 @@ impl WorkloadClient {
         let wait = self.cluster.rules.wait.0;
         for _ in 0..self.servers.len() {
             let deadline = self.now() + wait;
-            while !self.attempt(read).await {
+            while !self.attempt(read).await && self.requires_availability() {
                 if self.now() >= deadline {
                     let (server, last) = (self.server(), self.last_failure());
                     let detail = format!("{server} served no final read within {wait:?}{last}");

@@ -89,7 +89,7 @@ impl WorkloadClient {
                 self.servers.rotate_left(1);
             }
             keys.retain(|key| self.with_log(*key, |log| log.check_all_polled().is_err()));
-            if keys.is_empty() {
+            if keys.is_empty() || !self.requires_availability() {
                 return;
             }
             self.env.sleep(POLL_PAUSE).await;

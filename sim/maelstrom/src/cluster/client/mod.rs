@@ -30,6 +30,8 @@ const START_POLL: Duration = Duration::from_millis(10);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// After this many general errors of one server, a client stops waiting for error 20 or 22.
 const GENERAL_ERRORS: usize = 3;
+/// With time for more lost requests, the warm-up could outlast the step that waits for it.
+const MAX_LOST_PROBES: usize = 20;
 
 /// What the clients of a run know together.
 #[derive(Default)]
@@ -46,6 +48,7 @@ pub struct LoadRecord {
     false_mismatch: Option<String>,
     /// The last operation that did not succeed, and why.
     last_failure: String,
+    has_skipped_availability: bool,
 }
 
 pub struct WorkloadClient {
@@ -162,7 +165,11 @@ impl WorkloadClient {
 
     /// Tries one server after another until all these operations succeed in a row.
     async fn insist(&mut self, ops: &[WorkloadOp], when: &str) -> bool {
-        let deadline = self.env.now() + self.cluster.rules.wait.0;
+        // Each crash in the first start can cost the warm-up one request.
+        let crashes = if self.number == 1 { self.cluster.plan.faults.len() } else { 0 };
+        let lost = request::REPLY_TIMEOUT * crashes.min(MAX_LOST_PROBES) as u32;
+        let wait = self.cluster.rules.wait.0 + lost;
+        let deadline = self.env.now() + wait;
         let expects_error =
             matches!(ops, [WorkloadOp::Kv(op, key)] if lin_kv::must_fail(*op, *key));
         let mut general_errors = BTreeMap::new();
@@ -190,9 +197,25 @@ impl WorkloadClient {
             }
             return true;
         }
-        let (wait, last) = (self.cluster.rules.wait.0, self.last_failure());
+        let last = self.last_failure();
         let detail = format!("{when}, no server served a client within {wait:?}{last}");
-        self.cluster.referee.violate(ENOUGH_OPERATIONS, detail);
+        if self.requires_availability() {
+            self.cluster.referee.violate(ENOUGH_OPERATIONS, detail);
+        }
+        false
+    }
+
+    /// False while a server refuses to run on a corrupt or empty disk. The report then says so.
+    fn requires_availability(&self) -> bool {
+        let NodeCluster { referee, load, .. } = &*self.cluster;
+        let Some(server) = referee.server_out_of_service() else { return true };
+        if !std::mem::replace(&mut lock(load).has_skipped_availability, true) {
+            let name = self.cluster.name_of(server);
+            referee.unreached(format!(
+                "availability is not checked, because {name} refuses to run on its corrupt or \
+                 empty disk"
+            ));
+        }
         false
     }
 

@@ -12,7 +12,7 @@ use serde_json::Value;
 use std::time::Duration;
 
 /// After this time without a reply, the outcome of an operation is unknown, as in Maelstrom.
-const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
 /// For `lin-kv`, and for `echo` under faults. With `--latency`, at least ten times that.
 const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
 
