@@ -1,6 +1,7 @@
 //! The operations that read or change names.
 
-use super::names::{self, Metadata, io_error, name_of, on_disk};
+use super::errors::{io_error, os_error};
+use super::names::{self, Metadata, check_path, name_of, on_disk};
 use crate::machine::BootMachine;
 use labrpc::lock;
 use std::collections::BTreeSet;
@@ -10,12 +11,20 @@ use std::path::{Path, PathBuf};
 
 /// Whether a file or a directory has this path.
 pub async fn try_exists(path: impl AsRef<Path>) -> io::Result<bool> {
-    on_disk(|disk| Ok(names::find(disk, &name_of(path)?)?.is_some())).await
+    match metadata(path).await {
+        Err(why) if why.kind() == ErrorKind::NotFound => Ok(false),
+        found => found.map(|_| true),
+    }
 }
 
 /// Describes a file or a directory. Fails if there is none.
 pub async fn metadata(path: impl AsRef<Path>) -> io::Result<Metadata> {
-    on_disk(|disk| Metadata::of(disk, &names::existing(disk, &name_of(path)?)?)).await
+    on_disk(|disk| {
+        let name = name_of(&path)?;
+        check_path(disk, path)?;
+        Metadata::of(disk, &names::existing(disk, &name)?)
+    })
+    .await
 }
 
 /// Creates a directory and its parents, unless they exist. Fails if one of them is a file.
@@ -25,8 +34,8 @@ pub async fn create_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
         name.match_indices('/').try_for_each(|(end, _)| match names::find(disk, &name[..end])? {
             None => disk.create(&name[..=end]).map(drop).map_err(io_error),
             Some(found) if names::is_directory(&found) => Ok(()),
-            Some(_) if end + 1 == name.len() => Err(ErrorKind::AlreadyExists.into()),
-            Some(_) => Err(ErrorKind::NotADirectory.into()),
+            Some(_) if end + 1 == name.len() => Err(os_error(ErrorKind::AlreadyExists)),
+            Some(_) => Err(os_error(ErrorKind::NotADirectory)),
         })
     })
     .await
@@ -34,8 +43,9 @@ pub async fn create_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
 
 /// Removes a file. Fails if there is none.
 pub async fn remove_file(path: impl AsRef<Path>) -> io::Result<()> {
-    let name = name_of(path)?;
+    let name = name_of(&path)?;
     on_disk(|disk| {
+        check_path(disk, path)?;
         names::check_place(disk, &name)?;
         disk.remove(&name).map_err(io_error)?;
         lock(&BootMachine::current().open_files).retain(|_, it| *it != name);
@@ -46,8 +56,11 @@ pub async fn remove_file(path: impl AsRef<Path>) -> io::Result<()> {
 
 /// Renames a file, and replaces a file at `to` atomically. Fails for a directory.
 pub async fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()> {
-    let (from, to) = (name_of(from)?, name_of(to)?);
+    let paths = [from.as_ref().to_owned(), to.as_ref().to_owned()];
+    let from = name_of(from)?;
+    let to = name_of(to)?;
     on_disk(|disk| {
+        paths.iter().try_for_each(|path| check_path(disk, path))?;
         if names::is_directory(&names::existing(disk, &from)?) {
             let why = format!("the simulated disk cannot rename the directory `{from}`");
             return Err(io::Error::new(ErrorKind::Unsupported, why));
@@ -69,6 +82,7 @@ pub async fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<
 pub async fn read_dir(path: impl AsRef<Path>) -> io::Result<ReadDir> {
     let path = path.as_ref().to_owned();
     on_disk(|disk| {
+        check_path(disk, &path)?;
         let prefix = names::existing_directory(disk, &name_of(&path)?)?;
         let all = disk.list().map_err(io_error)?;
         let names = all.iter().filter_map(|it| it.strip_prefix(&prefix)?.split('/').next());

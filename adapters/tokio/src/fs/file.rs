@@ -1,6 +1,7 @@
 //! Open files. Reads and writes take no time, as with a page cache. A sync waits for the disk.
 
-use super::names::{self, Metadata, io_error, is_directory, name_of, on_disk};
+use super::errors::{EBADF, EINVAL, follows_linux, io_error, numbered, os_error};
+use super::names::{self, Metadata, check_path, is_directory, name_of, on_disk};
 use crate::machine::BootMachine;
 use labrpc::{BlockingFile, lock};
 use std::io::{self, ErrorKind, SeekFrom};
@@ -15,8 +16,9 @@ const MAX_FILE_BYTES: u64 = 1 << 30;
 
 /// Reads a whole file. Fails if there is none.
 pub async fn read(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
-    let name = name_of(path)?;
+    let name = name_of(&path)?;
     on_disk(|disk| {
+        check_path(disk, path)?;
         names::check_place(disk, &name).and_then(|()| disk.read(&name).map_err(io_error))
     })
     .await
@@ -24,7 +26,10 @@ pub async fn read(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
 
 /// Like [`read`]. Also fails if the content is not UTF-8.
 pub async fn read_to_string(path: impl AsRef<Path>) -> io::Result<String> {
-    String::from_utf8(read(path).await?).map_err(|why| io::Error::new(ErrorKind::InvalidData, why))
+    String::from_utf8(read(path).await?).map_err(|why| match follows_linux() {
+        true => io::Error::new(ErrorKind::InvalidData, "stream did not contain valid UTF-8"),
+        false => io::Error::new(ErrorKind::InvalidData, why),
+    })
 }
 
 /// Creates or empties a file, and writes to it without a sync. Fails as [`File::create`] does.
@@ -75,7 +80,7 @@ impl OpenOptions {
     /// # Errors
     /// If the options contradict each other, or what is at the path.
     pub async fn open(&self, path: impl AsRef<Path>) -> io::Result<File> {
-        let name = name_of(path)?;
+        let name = name_of(&path)?;
         let creates = self.create || self.create_new;
         let options = OpenOptions { write: self.write || self.append, ..*self };
         let is_invalid = match options.write {
@@ -83,11 +88,14 @@ impl OpenOptions {
             false => !self.read || creates || self.truncate,
         };
         on_disk(|disk| {
+            if is_invalid {
+                return Err(ErrorKind::InvalidInput.into());
+            }
+            check_path(disk, path)?;
             match names::find(disk, &name)? {
-                _ if is_invalid => return Err(ErrorKind::InvalidInput.into()),
-                Some(_) if self.create_new => return Err(ErrorKind::AlreadyExists.into()),
+                Some(_) if self.create_new => return Err(os_error(ErrorKind::AlreadyExists)),
                 Some(it) if is_directory(&it) && options.write => {
-                    return Err(ErrorKind::IsADirectory.into());
+                    return Err(os_error(ErrorKind::IsADirectory));
                 }
                 Some(_) if self.truncate => {
                     disk.open(&name).and_then(|it| it.truncate(0)).map_err(io_error)?;
@@ -155,8 +163,11 @@ impl File {
 
     /// Cuts the file, or extends it with zeros. Fails unless it is open for writes.
     pub async fn set_len(&self, len: u64) -> io::Result<()> {
-        on_disk(|_| self.content(self.options.write)?.truncate(limited(len)?).map_err(io_error))
-            .await
+        on_disk(|_| {
+            let file = self.content(self.options.write, EINVAL)?;
+            file.truncate(limited(len)?).map_err(io_error)
+        })
+        .await
     }
 
     /// Describes the file.
@@ -170,11 +181,17 @@ impl File {
         name.ok_or_else(|| io::Error::new(ErrorKind::Unsupported, why))
     }
 
-    fn content(&self, is_allowed: bool) -> io::Result<Box<dyn BlockingFile>> {
-        match self.name()? {
-            name if is_directory(&name) => Err(ErrorKind::IsADirectory.into()),
-            name if is_allowed => self.machine.env.blocking_disk().open(&name).map_err(io_error),
-            name => Err(io::Error::other(format!("`{name}` is not open for this kind of access"))),
+    /// Fails with `errno` if the access is not allowed.
+    fn content(&self, is_allowed: bool, errno: i32) -> io::Result<Box<dyn BlockingFile>> {
+        let name = self.name()?;
+        match (is_allowed, is_directory(&name)) {
+            (true, false) => self.machine.env.blocking_disk().open(&name).map_err(io_error),
+            (true, true) => Err(os_error(ErrorKind::IsADirectory)),
+            (false, true) => Err(numbered(errno, ErrorKind::IsADirectory.into())),
+            (false, false) => {
+                let why = format!("`{name}` is not open for this kind of access");
+                Err(numbered(errno, io::Error::other(why)))
+            }
         }
     }
 
@@ -189,7 +206,7 @@ impl File {
     }
 
     fn read_now(&mut self, into: &mut ReadBuf<'_>) -> io::Result<()> {
-        let file = self.content(self.options.read)?;
+        let file = self.content(self.options.read, EBADF)?;
         let left = file.size().map_err(io_error)?.saturating_sub(self.position);
         let len = into.remaining().min(left as usize);
         if len > 0 {
@@ -200,20 +217,27 @@ impl File {
         Ok(())
     }
 
+    /// On a full disk, writes what fits and then fails. A short count would be wrong, because
+    /// tokio's thread goes on with the rest.
     fn write_now(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let file = self.content(self.options.write)?;
-        let at = if self.options.append { file.size().map_err(io_error)? } else { self.position };
-        let end = limited(at.saturating_add(bytes.len() as u64))?;
-        if !bytes.is_empty() {
-            file.write_at(at, bytes).map_err(io_error)?;
-            self.position = end;
+        let file = self.content(self.options.write, EBADF)?;
+        let size = file.size().map_err(io_error)?;
+        let mut at = if self.options.append { size } else { self.position };
+        limited(at.saturating_add(bytes.len() as u64))?;
+        let free = self.machine.env.blocking_disk().free_bytes().filter(|_| follows_linux());
+        let space = free.unwrap_or(u64::MAX).saturating_add(size.saturating_sub(at));
+        let (fitting, rest) = bytes.split_at(space.min(bytes.len() as u64) as usize);
+        for part in [fitting, rest].into_iter().filter(|it| !it.is_empty()) {
+            file.write_at(at, part).map_err(io_error)?;
+            at += part.len() as u64;
+            self.position = at;
         }
         Ok(bytes.len())
     }
 }
 
 fn limited(len: u64) -> io::Result<u64> {
-    if len <= MAX_FILE_BYTES { Ok(len) } else { Err(ErrorKind::FileTooLarge.into()) }
+    if len <= MAX_FILE_BYTES { Ok(len) } else { Err(os_error(ErrorKind::FileTooLarge)) }
 }
 
 impl Drop for File {
@@ -259,9 +283,10 @@ impl AsyncSeek for File {
             SeekFrom::Current(by) => (self.position, by),
             // This function cannot wait, so `poll_complete` stops a crashed process.
             SeekFrom::End(_) if self.machine.has_crashed() => return Ok(()),
-            SeekFrom::End(by) => (self.content(true)?.size().map_err(io_error)?, by),
+            SeekFrom::End(by) => (self.content(true, EBADF)?.size().map_err(io_error)?, by),
         };
-        self.position = base.checked_add_signed(distance).ok_or(ErrorKind::InvalidInput)?;
+        let position = base.checked_add_signed(distance);
+        self.position = position.ok_or_else(|| os_error(ErrorKind::InvalidInput))?;
         Ok(())
     }
 

@@ -5,10 +5,11 @@
 //! `File::open(directory).await?.sync_all().await`. The same goes for a new directory, which can
 //! vanish with all its files until its parent is synced.
 //!
-//! The working directory is `/`. Errors have the kinds that Linux gives them, and each operation
+//! The working directory is `/`. Errors have Linux's kinds, numbers and texts, and each operation
 //! fails if the disk does. The functions panic outside the tasks of a simulated node.
 
 mod directory;
+mod errors;
 mod file;
 mod names;
 

@@ -1,11 +1,9 @@
 //! The streams of the simulator behind the traits of tokio, axum and tonic.
 
+use super::errors::{EINVAL, io_error, numbered};
+use super::lookup::resolve;
 use crate::machine::BootMachine;
-use labrpc::NodeId;
-use sim_streams::internal::{
-    ByteStream, Ipv4Addr, KeepAlive, SocketAddrV4, StreamError, StreamHost, StreamListener,
-    address_of, host_name,
-};
+use sim_streams::internal::{ByteStream, KeepAlive, SocketAddrV4, StreamListener};
 use std::future::poll_fn;
 use std::io::{self, ErrorKind};
 // tidy: allow(pure): addresses are plain values, which reach no network.
@@ -15,36 +13,6 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-
-fn io_error(error: StreamError) -> io::Error {
-    io::Error::from(match error {
-        StreamError::Refused => ErrorKind::ConnectionRefused,
-        StreamError::Reset => ErrorKind::ConnectionReset,
-        StreamError::TimedOut => ErrorKind::TimedOut,
-        StreamError::BrokenPipe => ErrorKind::BrokenPipe,
-        StreamError::Unreachable => ErrorKind::HostUnreachable,
-        StreamError::AddressInUse => ErrorKind::AddrInUse,
-        StreamError::AddressNotAvailable => ErrorKind::AddrNotAvailable,
-    })
-}
-
-fn resolve<'a>(machine: &'a BootMachine, text: &str) -> io::Result<(&'a StreamHost, SocketAddrV4)> {
-    let Some((streams, servers)) = &machine.network else {
-        return Err(io::Error::other("only the nodes of a `TokioService` have sockets"));
-    };
-    let address = text.rsplit_once(':').and_then(|(host, port)| {
-        let ip = match (1..=*servers).map(NodeId).find(|it| host_name(*it) == host) {
-            Some(server) => address_of(server),
-            None if host == "localhost" => Ipv4Addr::LOCALHOST,
-            None => host.parse().ok()?,
-        };
-        Some((streams, SocketAddrV4::new(ip, port.parse().ok()?)))
-    });
-    address.ok_or_else(|| {
-        let why = format!("cannot resolve `{text}`; use s1 to s{servers} or IPv4, with a port");
-        io::Error::new(ErrorKind::InvalidInput, why)
-    })
-}
 
 /// A port that accepts connections. `axum::serve` takes it, and so does tonic's
 /// `serve_with_incoming`.
@@ -60,7 +28,7 @@ impl TcpListener {
     /// If the address is invalid, in use, or that of another node.
     pub async fn bind(address: impl ToString) -> io::Result<TcpListener> {
         let machine = BootMachine::current();
-        let (streams, at) = resolve(&machine, &address.to_string())?;
+        let (streams, at) = resolve(&machine, address.to_string()).await?;
         let port = machine.run(async { streams.listen(at).map_err(io_error) }).await?;
         Ok(TcpListener { machine, port })
     }
@@ -121,11 +89,11 @@ impl TcpStream {
     /// Connects to an address such as `s1:80`.
     ///
     /// # Errors
-    /// If the address is invalid or outside the simulation, if nothing listens at it, or if that
-    /// machine does not answer for 127 seconds.
+    /// If the address is invalid or outside the simulation, if the lookup of its name fails, if
+    /// nothing listens at it, or if that machine does not answer for 127 seconds.
     pub async fn connect(address: impl ToString) -> io::Result<TcpStream> {
         let machine = BootMachine::current();
-        let (streams, to) = resolve(&machine, &address.to_string())?;
+        let (streams, to) = resolve(&machine, address.to_string()).await?;
         let dial = async {
             let bytes = streams.connect(to).map_err(io_error)?;
             poll_fn(|context| bytes.poll_writable(context)).await.map_err(io_error)?;
@@ -142,10 +110,16 @@ impl TcpStream {
     pub fn set_keepalive(&self, idle: Duration, interval: Duration, probes: u32) -> io::Result<()> {
         let is_valid = |time: Duration| (1..=32_767).contains(&time.as_secs());
         if !(is_valid(idle) && is_valid(interval) && (1..=127).contains(&probes)) {
-            return Err(ErrorKind::InvalidInput.into());
+            return Err(numbered(EINVAL, ErrorKind::InvalidInput));
         }
         let options = KeepAlive { is_enabled: true, idle, interval, probes };
         self.bytes.set_keep_alive(|it| *it = options);
+        Ok(())
+    }
+
+    /// Makes a drop of the stream reset the connection. Never fails.
+    pub fn set_zero_linger(&self) -> io::Result<()> {
+        self.bytes.set_reset_on_close(true);
         Ok(())
     }
 

@@ -1,0 +1,46 @@
+//! The errors of Linux. A plan without `file_system` keeps the texts of release 0.1.3, because they
+//! are part of its digest.
+
+use crate::machine::MACHINE;
+use labrpc::DiskError;
+use std::io::{self, ErrorKind};
+
+const EIO: i32 = 5;
+pub(super) const EBADF: i32 = 9;
+pub(super) const EINVAL: i32 = 22;
+
+pub(super) fn follows_linux() -> bool {
+    MACHINE.try_with(|machine| machine.env.disk().has_directories()).unwrap_or(false)
+}
+
+/// The error with this number. Other hosts would misread the number, so they get the fallback too.
+pub(super) fn numbered(errno: i32, fallback: io::Error) -> io::Error {
+    let has_numbers = cfg!(target_os = "linux") && follows_linux();
+    if has_numbers { io::Error::from_raw_os_error(errno) } else { fallback }
+}
+
+/// Linux's error of the same kind.
+pub(super) fn os_error(error: impl Into<io::Error>) -> io::Error {
+    let error: io::Error = error.into();
+    let errno = match error.kind() {
+        ErrorKind::NotFound => 2,
+        ErrorKind::AlreadyExists => 17,
+        ErrorKind::NotADirectory => 20,
+        ErrorKind::IsADirectory => 21,
+        ErrorKind::InvalidInput => EINVAL,
+        ErrorKind::FileTooLarge => 27,
+        ErrorKind::StorageFull => 28,
+        ErrorKind::InvalidFilename => 36,
+        _ => EIO,
+    };
+    numbered(errno, error)
+}
+
+pub(super) fn io_error(error: DiskError) -> io::Error {
+    let kind = match error {
+        DiskError::NotFound(_) => ErrorKind::NotFound,
+        DiskError::Full(_) => ErrorKind::StorageFull,
+        _ => ErrorKind::Other,
+    };
+    os_error(io::Error::new(kind, error))
+}

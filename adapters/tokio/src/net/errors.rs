@@ -1,0 +1,40 @@
+//! The errors of Linux. A plan without `linux_tcp` keeps the texts of release 0.1.3, because they
+//! are part of its digest.
+
+use crate::machine::MACHINE;
+use labrpc::settings::{CONNECTION_RESETS, LINUX_TCP};
+use sim_streams::internal::StreamError;
+use std::io::{self, ErrorKind};
+
+pub(super) const EINVAL: i32 = 22;
+pub(super) const EAFNOSUPPORT: i32 = 97;
+
+pub(super) fn follows_linux() -> bool {
+    let Ok(tuning) = MACHINE.try_with(|machine| machine.env.tuning()) else { return false };
+    LINUX_TCP.get(&tuning) == Some(1) || CONNECTION_RESETS.get(&tuning).is_some_and(|it| it > 0)
+}
+
+/// The error with this number. Other hosts would misread the number, so they get only the kind.
+pub(super) fn numbered(errno: i32, kind: ErrorKind) -> io::Error {
+    let has_numbers = cfg!(target_os = "linux") && follows_linux();
+    if has_numbers { io::Error::from_raw_os_error(errno) } else { kind.into() }
+}
+
+pub(super) fn io_error(error: StreamError) -> io::Error {
+    match error {
+        StreamError::BrokenPipe => numbered(32, ErrorKind::BrokenPipe),
+        StreamError::AddressInUse => numbered(98, ErrorKind::AddrInUse),
+        StreamError::AddressNotAvailable => numbered(99, ErrorKind::AddrNotAvailable),
+        StreamError::Reset => numbered(104, ErrorKind::ConnectionReset),
+        StreamError::TimedOut => numbered(110, ErrorKind::TimedOut),
+        StreamError::Refused => numbered(111, ErrorKind::ConnectionRefused),
+        StreamError::Unreachable => numbered(113, ErrorKind::HostUnreachable),
+    }
+}
+
+/// A failure of `getaddrinfo`, as the standard library reports it.
+pub(super) fn lookup_error(why: &str) -> io::Error {
+    // Stable Rust cannot name this kind, but gives it to every unknown number.
+    let uncategorized = io::Error::from_raw_os_error(i32::MAX).kind();
+    io::Error::new(uncategorized, format!("failed to lookup address information: {why}"))
+}
