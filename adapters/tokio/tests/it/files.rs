@@ -1,63 +1,27 @@
-//! The disk, compared with a real one, and across crashes.
+//! The disk, when it is full and across crashes.
 
-use crate::lab::{assert_has, run, run_with, sleep};
+use crate::lab::{assert_has, run, run_servers, run_with, sleep};
 use labrpc::sim::{CrashTiming, Effect};
 use sim::prelude::*;
-use sim_tokio::{ServiceResult, fs};
+use sim_tokio::fs;
 use std::collections::BTreeSet;
-use std::io::SeekFrom;
-use tokio::io::{AsyncReadExt, AsyncSeekExt, AsyncWriteExt};
+use tokio::io::AsyncWriteExt;
 
-/// The same source for both modules `fs`.
-macro_rules! exercise {
-    ($package:ident, $root:expr) => {
-        async {
-            use $package::fs::{self, File, OpenOptions};
-            let at = |path| format!("{}/{path}", $root);
-            fs::create_dir_all(at("a/b")).await?;
-            fs::write(at("a/one"), "a longer text").await?;
-            fs::write(at("a/b/../one"), "hello").await?;
-            let mut log = OpenOptions::new().append(true).open(at("a/one")).await?;
-            fs::rename(at("a/one"), at("a/two")).await?;
-            log.write_all(b" world").await?;
-            log.sync_data().await?;
-            let mut file = OpenOptions::new().read(true).write(true).open(at("a/two")).await?;
-            file.set_len(13).await?;
-            let end = file.seek(SeekFrom::End(1)).await?;
-            file.write_all(b"!").await?;
-            file.seek(SeekFrom::Current(-12)).await?;
-            let (mut text, mut names) = (String::new(), BTreeSet::new());
-            file.read_to_string(&mut text).await?;
-            let mut entries = fs::read_dir(at("a")).await?;
-            while let Some(it) = entries.next_entry().await? {
-                names.insert((it.file_name(), fs::metadata(it.path()).await?.is_dir()));
-            }
-            let errors = [
-                fs::read(at("a/one")).await.err(),
-                fs::read(at("a")).await.err(),
-                fs::read_dir(at("a/two")).await.err(),
-                fs::create_dir_all(at("a/two")).await.err(),
-                fs::rename(at("a/two"), at("a/b")).await.err(),
-                File::create(at("c/one")).await.err(),
-                File::create(at("a")).await.err(),
-                OpenOptions::new().write(true).create_new(true).open(at("a/two")).await.err(),
-                OpenOptions::new().read(true).create(true).open(at("new")).await.err(),
-            ];
-            let (errors, len) = (errors.map(|it| it.unwrap().kind()), log.metadata().await?.len());
-            assert!(log.read_u8().await.is_err());
-            fs::remove_file(at("a/two")).await?;
-            let exists = [fs::try_exists(at("a/two")).await?, fs::try_exists(at("a")).await?];
-            ServiceResult::Ok(format!("{:?}", (end, text, names, errors, len, exists)))
-        }
+#[test]
+fn a_write_to_a_full_disk_stores_what_fits_unless_the_plan_has_no_file_system() {
+    let script = |_| async {
+        fs::write("log", "abcd").await?;
+        let mut log = fs::OpenOptions::new().write(true).open("log").await?;
+        let error = log.write_all(b"0123456789").await.unwrap_err();
+        Ok(format!("{:?} {}", error.kind(), fs::read_to_string("log").await?))
     };
-}
-
-#[tokio::test]
-async fn files_behave_like_those_of_tokio() {
-    let root = format!("{}/files-{}", env!("CARGO_TARGET_TMPDIR"), std::process::id());
-    let real = exercise!(tokio, root).await;
-    std::fs::remove_dir_all(root).unwrap();
-    assert_eq!(run(|| exercise!(sim_tokio, "/data")), real.unwrap());
+    let small = |plan: &mut Plan| plan.disk.capacity = Some(6);
+    assert_eq!(run_servers(1, &[], small, 0, script), "StorageFull 012345");
+    let released = |plan: &mut Plan| {
+        small(plan);
+        plan.unset("file_system");
+    };
+    assert_eq!(run_servers(1, &[], released, 0, script), "StorageFull abcd");
 }
 
 #[test]

@@ -94,7 +94,7 @@ fn no_message_and_no_timer_of_an_operation_is_late() {
 fn a_run_without_a_successful_operation_fails() {
     let said = without_faults(store_with(|| serve("localhost:80")).clients(1));
     assert_has(&said, "availability: ");
-    assert_has(&said, "connection refused");
+    assert_has(&said.to_lowercase(), "connection refused");
 }
 
 #[test]

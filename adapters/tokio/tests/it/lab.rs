@@ -1,9 +1,9 @@
-//! Runs a script as the only server of a service.
+//! Runs a script on the servers of a service.
 
 use sim::plan::Fault;
 use sim::prelude::*;
 use sim::runner::Record;
-use sim_tokio::{ServiceResult, TokioService};
+use sim_tokio::{ServiceNode, ServiceResult, TokioService};
 
 /// The check that fails and its detail, or `pass`.
 pub fn verdict(suite: &Suite, scenario: &str, seed: u64, edit: impl FnOnce(&mut Plan)) -> String {
@@ -18,12 +18,29 @@ pub fn run_with<F>(seed: u64, faults: &[(u64, Action)], script: fn() -> F) -> St
 where
     F: Future<Output = ServiceResult<String>> + Send + 'static,
 {
-    let serve = move |_| async move { Err(script().await?.into()) };
-    let service = TokioService::new("script", serve, async |_| Ok(()));
+    run_servers(1, faults, |_| {}, seed, move |_| script())
+}
+
+/// Like [`run_with`], on several servers and with an edited plan. The result of a server other than
+/// the first comes as a verdict.
+pub fn run_servers<F>(
+    servers: u32,
+    faults: &[(u64, Action)],
+    edit: impl FnOnce(&mut Plan),
+    seed: u64,
+    script: impl Fn(ServiceNode) -> F + Copy + Send + Sync + 'static,
+) -> String
+where
+    F: Future<Output = ServiceResult<String>> + Send + 'static,
+{
+    let serve = move |node: ServiceNode| async move { Err(script(node).await?.into()) };
+    let service = TokioService::new("script", serve, async |_| Ok(())).servers(servers);
     let suite = service.operation("Idle", async |(), _, _| Ok(())).suite();
     let fault = |(at, action)| Fault { at: SimDuration::millis(at), action };
     let verdict = verdict(&suite, "no-faults", seed, |plan| {
-        (plan.clients, plan.faults) = (Vec::new(), faults.iter().cloned().map(fault).collect());
+        plan.clients.clear();
+        plan.faults = faults.iter().cloned().map(fault).collect();
+        edit(plan);
     });
     verdict.replace("server-runs: S1 has returned the error: ", "")
 }

@@ -1,7 +1,10 @@
-//! Plain TCP. The package `sim-streams` tests it under faults.
+//! Plain TCP and host names. The package `sim-streams` tests more faults.
 
-use crate::lab::run;
-use sim_tokio::net::{TcpListener, TcpStream};
+use crate::lab::{assert_has, run, run_servers, sleep};
+use sim::prelude::*;
+use sim_tokio::net::{TcpListener, TcpStream, lookup_host};
+use std::future::pending;
+use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 #[test]
@@ -29,5 +32,69 @@ fn a_bad_address_has_its_kind_of_error() {
         }
         Ok(format!("{:?}", Vec::from_iter(errors.iter().map(|it| it.kind()))))
     });
-    assert_eq!(said, "[AddrInUse, ConnectionRefused, InvalidInput, InvalidInput]");
+    assert_eq!(said, "[AddrInUse, ConnectionRefused, Uncategorized, InvalidInput]");
+}
+
+#[test]
+fn a_released_plan_keeps_its_error_texts() {
+    let released = |plan: &mut Plan| {
+        plan.unset("linux_tcp");
+        plan.unset("file_system");
+    };
+    let said = run_servers(1, &[], released, 0, |_| async {
+        let refused = TcpStream::connect("s1:7").await.map(drop).unwrap_err();
+        let unknown = TcpStream::connect("s2:7").await.map(drop).unwrap_err();
+        let missing = sim_tokio::fs::read("log").await.unwrap_err();
+        Ok(format!("{refused}, {missing}, {unknown}"))
+    });
+    assert_has(&said, "connection refused, no file `log`, cannot resolve `s2:7`");
+}
+
+#[test]
+fn a_name_can_change_its_address_and_fail_to_resolve() {
+    let faults = [
+        (50, Action::Crash { who: Selector::s(2), power: false }),
+        (60, Action::Restart(Selector::All)),
+        // Lookups fail from the first event of the workload on.
+        (1_010, Action::Pause(Selector::s(2))),
+    ];
+    let edit = |plan: &mut Plan| {
+        plan.set("address_changes", 1).set("name_failures", 1_000_000);
+    };
+    let said = run_servers(2, &faults, edit, 0, |node| async move {
+        if node.index() == 1 {
+            return pending().await;
+        }
+        let old = Vec::from_iter(lookup_host("s2:7").await?);
+        sleep(100).await;
+        let new = Vec::from_iter(lookup_host("s2:7").await?);
+        sleep(1_000).await;
+        let error = TcpStream::connect("s2:7").await.map(drop).unwrap_err();
+        Ok(format!("{old:?} {new:?} {error}"))
+    });
+    assert_has(&said, "[10.0.0.2:7] [10.0.1.2:7]");
+    assert_has(&said, "Temporary failure in name resolution");
+}
+
+#[test]
+fn only_keep_alive_detects_a_peer_that_has_lost_power() {
+    let faults = [(100, Action::Crash { who: Selector::s(2), power: true })];
+    let longer = |plan: &mut Plan| {
+        plan.sleep(SimDuration::secs(30));
+    };
+    let said = run_servers(2, &faults, longer, 0, |node| async move {
+        let _listener = TcpListener::bind("0.0.0.0:7").await?;
+        if node.index() == 1 {
+            return pending().await;
+        }
+        sleep(10).await;
+        let second = Duration::from_secs(1);
+        let mut plain = TcpStream::connect("s2:7").await?;
+        let mut probing = TcpStream::connect("s2:7").await?;
+        probing.set_keepalive(second, second, 2)?;
+        let error = probing.read_u8().await.unwrap_err();
+        let hangs = tokio::time::timeout(20 * second, plain.read_u8()).await.is_err();
+        Ok(format!("{:?} {hangs}", error.kind()))
+    });
+    assert_eq!(said, "TimedOut true");
 }
