@@ -21,9 +21,9 @@ pub enum StreamError {
     BrokenPipe,
     /// No node has the address.
     Unreachable,
-    /// The node listens at this port already.
+    /// Another socket of the node has this port.
     AddressInUse,
-    /// The address to listen at is not one of this node.
+    /// The local address is not one of this node.
     AddressNotAvailable,
 }
 

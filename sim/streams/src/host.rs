@@ -114,6 +114,11 @@ impl StreamHost {
         (!fails).then(|| kernels.address(node))
     }
 
+    /// Whether the plan has the setting `linux_tcp`.
+    pub fn follows_linux(&self) -> bool {
+        lock(&self.network.0).follows_linux
+    }
+
     /// Port 0 stands for a free one.
     ///
     /// # Errors
@@ -128,7 +133,20 @@ impl StreamHost {
     /// # Errors
     /// If the address is outside the simulation.
     pub fn connect(&self, to: SocketAddrV4) -> Result<ByteStream, StreamError> {
-        let id = self.with(|it| it.connect(self.env.id(), to))??;
+        self.connect_from(SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, 0), to)
+    }
+
+    /// Like [`connect`](Self::connect), from a local address. The kernel chooses the IP address if
+    /// it is unspecified, and the port if it is 0.
+    ///
+    /// # Errors
+    /// Also if the local address is in use, or belongs to another node.
+    pub fn connect_from(
+        &self,
+        from: SocketAddrV4,
+        to: SocketAddrV4,
+    ) -> Result<ByteStream, StreamError> {
+        let id = self.with(|it| it.connect(self.env.id(), from, to))??;
         self.flush();
         Ok(ByteStream { host: self.clone(), id })
     }

@@ -35,6 +35,10 @@ fn reaches(dialled: SocketAddrV4, listener: &SocketAddrV4) -> bool {
     dialled == *listener || (listener.ip().is_unspecified() && dialled.port() == listener.port())
 }
 
+fn overlap(a: SocketAddrV4, b: SocketAddrV4) -> bool {
+    reaches(a, &b) || reaches(b, &a)
+}
+
 #[derive(Default)]
 pub(crate) struct ListeningPort {
     pub(crate) backlog: VecDeque<EndId>,
@@ -121,18 +125,26 @@ impl Kernels {
         }
     }
 
+    fn check_own_address(&self, node: NodeId, ip: Ipv4Addr) -> Result<(), StreamError> {
+        let is_own = ip.is_unspecified() || ip.is_loopback() || ip == self.address(node);
+        if is_own { Ok(()) } else { Err(StreamError::AddressNotAvailable) }
+    }
+
+    fn is_bound(&self, node: NodeId, address: SocketAddrV4) -> bool {
+        let own = self.ends.iter().filter(|(id, _)| id.node == node);
+        let connections = own.map(|(_, end)| &end.addresses[0]);
+        self.running[&node].ports.keys().chain(connections).any(|it| overlap(*it, address))
+    }
+
     /// Returns the port. For port 0, that is a free one.
     pub(crate) fn listen(&mut self, node: NodeId, at: SocketAddrV4) -> Result<u16, StreamError> {
         let ip = *at.ip();
-        if !(ip.is_unspecified() || ip.is_loopback() || ip == self.address(node)) {
-            return Err(StreamError::AddressNotAvailable);
-        }
+        self.check_own_address(node, ip)?;
         let ports = &mut self.kernel(node).ports;
         // Nodes that share `localhost` need different ones.
         let mut free = EPHEMERAL_PORTS.rev().skip(100 * node.0 as usize);
-        let overlaps =
-            |other: &Ipv4Addr| *other == ip || other.is_unspecified() || ip.is_unspecified();
-        let is_free = |port: &u16| !ports.keys().any(|it| it.port() == *port && overlaps(it.ip()));
+        let is_free =
+            |port: &u16| !ports.keys().any(|it| overlap(*it, SocketAddrV4::new(ip, *port)));
         let port = match at.port() {
             0 => free.find(is_free),
             port => Some(port).filter(is_free),
@@ -143,7 +155,16 @@ impl Kernels {
         Ok(port)
     }
 
-    pub(crate) fn connect(&mut self, node: NodeId, to: SocketAddrV4) -> Result<EndId, StreamError> {
+    pub(crate) fn connect(
+        &mut self,
+        node: NodeId,
+        mut from: SocketAddrV4,
+        to: SocketAddrV4,
+    ) -> Result<EndId, StreamError> {
+        self.check_own_address(node, *from.ip())?;
+        if from.port() != 0 && self.is_bound(node, from) {
+            return Err(StreamError::AddressInUse);
+        }
         let ip = if to.ip().is_unspecified() { Ipv4Addr::LOCALHOST } else { *to.ip() };
         let to = SocketAddrV4::new(ip, to.port());
         let is_local = ip.is_loopback();
@@ -156,12 +177,16 @@ impl Kernels {
             number @ 1..64 if self.address(NodeId(number)) == ip => NodeId(number),
             _ => return Err(StreamError::Unreachable),
         };
+        if from.ip().is_loopback() && !is_local && peer != node {
+            return Err(StreamError::Unreachable);
+        }
         let number = *self.dialled.entry(node).and_modify(|it| *it += 1).or_default();
-        let port = EPHEMERAL_PORTS.start + (number % EPHEMERAL_PORTS.len() as u32) as u16;
-        let from = SocketAddrV4::new(
-            if is_local { Ipv4Addr::LOCALHOST } else { self.address(node) },
-            port,
-        );
+        if from.port() == 0 {
+            from.set_port(EPHEMERAL_PORTS.start + (number % EPHEMERAL_PORTS.len() as u32) as u16);
+        }
+        if from.ip().is_unspecified() {
+            from.set_ip(if is_local { Ipv4Addr::LOCALHOST } else { self.address(node) });
+        }
         let id = EndId { node, peer, number, has_dialled: true };
         self.ends.insert(id, ConnectionEnd::new([from, to]));
         self.send(id, SegmentContent::Connect(from, to));

@@ -43,8 +43,10 @@ async fn write(stream: &ByteStream, mut bytes: &[u8]) -> Result<(), StreamError>
 }
 
 async fn serve(env: Env, host: StreamHost) {
-    let ports = [ECHO, DEAF, LOCAL].map(|it| host.listen(it.parse().unwrap()).unwrap());
-    let rude = host.listen(RUDE.parse().unwrap()).unwrap();
+    let ip = host.look_up(SERVER).unwrap().to_string();
+    let listen = |at: &str| host.listen(at.replace("10.0.0.1", &ip).parse().unwrap()).unwrap();
+    let ports = [ECHO, DEAF, LOCAL].map(listen);
+    let rude = listen(RUDE);
     let own = env.clone();
     env.spawn(async move {
         let _stream = poll_fn(|context| rude.poll_accept(context)).await;
@@ -364,5 +366,56 @@ fn the_close_of_a_killed_process_arrives_after_a_partition() {
         assert!(is_silent(&stream));
         it.sim.execute(SimCommand::Heal { from, to });
         assert_eq!(it.timed(read(&stream)).await, (Ok(Vec::new()), 0));
+    });
+}
+
+#[test]
+fn the_kernel_of_a_paused_process_accepts_connections_and_data() {
+    as_client(0, |it| async move {
+        it.env.sleep(SECOND).await;
+        it.sim.execute(SimCommand::Pause { node: SERVER });
+        let stream = it.dial(ECHO).await.unwrap();
+        write(&stream, b"x").await.unwrap();
+        it.env.sleep(1_000 * SECOND).await;
+        assert!(is_silent(&stream), "there is neither an echo nor a timeout");
+        it.sim.execute(SimCommand::Resume { node: SERVER });
+        assert_eq!(it.timed(read(&stream)).await, (Ok(b"x".to_vec()), 0));
+    });
+}
+
+#[test]
+fn lookups_fail_by_chance_except_for_the_own_name() {
+    as_client(0, |it| async move {
+        let failures = |node| (0..100).filter(|_| it.host.look_up(node).is_none()).count();
+        assert_eq!(failures(SERVER), 0);
+        it.network.set_fault_chances(FaultChances { reset: 0, failed_lookup: 500_000 });
+        assert!((25..75).contains(&failures(SERVER)));
+        assert_eq!(failures(CLIENT), 0);
+    });
+}
+
+#[test]
+fn a_server_that_restarts_with_a_new_address_is_unreachable_at_the_old_one() {
+    as_client(0, |it| async move {
+        it.network.change_addresses();
+        assert!(it.dial(ECHO).await.is_ok());
+        it.sim.execute(SimCommand::Crash { node: SERVER, power: false });
+        it.sim.execute(SimCommand::Boot { node: SERVER });
+        it.env.sleep(SECOND).await;
+        assert_eq!(it.dial(ECHO).await.err(), Some(StreamError::Unreachable));
+        let new = format!("{}:7", it.host.look_up(SERVER).unwrap());
+        assert!(it.dial(&new).await.is_ok());
+    });
+}
+
+#[test]
+fn a_connection_can_start_from_any_free_address_of_its_node() {
+    as_client(0, |it| async move {
+        let from = |at: &str| it.host.connect_from(at.parse().unwrap(), ECHO.parse().unwrap());
+        let stream = from("0.0.0.0:5").unwrap();
+        assert_eq!(stream.addresses().unwrap()[0].to_string(), "10.0.0.2:5");
+        assert_eq!(from("10.0.0.2:5").err(), Some(StreamError::AddressInUse));
+        assert_eq!(from("10.0.0.1:0").err(), Some(StreamError::AddressNotAvailable));
+        assert_eq!(from("127.0.0.1:0").err(), Some(StreamError::Unreachable));
     });
 }
