@@ -34,7 +34,7 @@ const PATCHES: &[(&str, &[Patch])] = &[
             ("func Sysctl(", "func wasiSysctl("),
         ],
     ),
-    // Programs look for the texts of Linux in errors.
+    // Plans from release 0.1.3 have these error texts. All others get `linuxErrorText`.
     (
         "syscall/tables_wasip1.go",
         &[
@@ -60,6 +60,30 @@ const PATCHES: &[(&str, &[Patch])] = &[
         &[OPTIONS_SUCCEED, OWN_KEEP_ALIVE, ("func setLinger(", "func wasiSetLinger(")],
     ),
     ("net/tcpsockopt_stub.go", &[OPTIONS_SUCCEED, OWN_KEEP_ALIVE]),
+    ("os/file_open_wasip1.go", &[]),
+];
+
+/// These apply to any of the files above that has the anchor, which not every version of Go does.
+const OPTIONAL_PATCHES: &[Patch] = &[
+    (
+        "func (e Errno) Error() string {",
+        "func (e Errno) Error() string { if s := linuxErrorText(e); s != \"\" { return s }",
+    ),
+    ("return e == ENOSYS", "return e == ENOSYS || e == ENOTSUP && ShardlabFollowsLinux"),
+    ("(readSyscallName,", "(callName(readSyscallName),"),
+    ("(writeSyscallName,", "(callName(writeSyscallName),"),
+    ("\"\" {\n\t\treturn EINVAL", "\"\" {\n\t\treturn ShardlabEmptyPath()"),
+    ("\"\" {\n\t\treturn -1, EINVAL", "\"\" {\n\t\treturn -1, ShardlabEmptyPath()"),
+    ("poll.SysFile{}, syscall.EINVAL", "poll.SysFile{}, syscall.ShardlabEmptyPath()"),
+    // Go refuses a Unix socket whose name has no directory.
+    (
+        "\t\t\tif i <= 0 {",
+        "\t\t\tif i <= 0 && syscall.ShardlabFollowsLinux { return nil } else if i <= 0 {",
+    ),
+    // Go's number for WASI is that of `RLIMIT_CPU` on Linux.
+    ("RLIMIT_NOFILE = iota", "RLIMIT_NOFILE = 7"),
+    // Signal 0 only asks whether a process exists.
+    ("ProcExit(128 +", "if signum == 0 { return nil }; ProcExit(128 +"),
 ];
 
 /// The new content of files in `src` of this root of Go.
@@ -68,6 +92,11 @@ const PATCHES: &[(&str, &[Patch])] = &[
 /// Which file does not fit.
 pub(super) fn patched(root: &Path) -> Result<BTreeMap<PathBuf, String>, String> {
     let mut files = apply(root, PATCHES.iter().copied())?;
+    for text in files.values_mut() {
+        for (anchor, replacement) in OPTIONAL_PATCHES {
+            *text = text.replace(anchor, replacement);
+        }
+    }
     files.extend(ADDED.map(|(name, text)| (root.join("src").join(name), text.into())));
     let directory = root.join("src/syscall");
     let constants = constants_of_linux(&directory);
@@ -76,7 +105,7 @@ pub(super) fn patched(root: &Path) -> Result<BTreeMap<PathBuf, String>, String> 
     Ok(files)
 }
 
-/// The constants that the package `syscall` has for Linux, but not for WASI.
+/// The constants that the package `syscall` has for Linux, but not for WASI, and its error texts.
 fn constants_of_linux(directory: &Path) -> std::io::Result<String> {
     let read = |name: &str| std::fs::read_to_string(directory.join(name));
     let own =
@@ -85,7 +114,8 @@ fn constants_of_linux(directory: &Path) -> std::io::Result<String> {
     let first_words = own.lines().flat_map(|it| it.split_whitespace().find(|it| *it != "const"));
     let known = BTreeSet::from_iter(first_words);
     let mut text = "package syscall\n\n".to_owned();
-    for line in (read("zerrors_linux_amd64.go")? + &read("zsysnum_linux_amd64.go")?).lines() {
+    let errors = read("zerrors_linux_amd64.go")?;
+    for line in (errors.clone() + &read("zsysnum_linux_amd64.go")?).lines() {
         if let [name, "=", value] = Vec::from_iter(line.split_whitespace())[..]
             && !known.contains(name)
         {
@@ -94,5 +124,22 @@ fn constants_of_linux(directory: &Path) -> std::io::Result<String> {
             text += &format!("const {name} = {value}{shift}\n");
         }
     }
-    Ok(text)
+    Ok(text + &error_texts(&errors))
+}
+
+/// Generates the function `linuxErrorText` from Go's error numbers and texts for Linux.
+fn error_texts(source: &str) -> String {
+    let case = |line: &str| -> Option<String> {
+        let (name, number) = line.split_once("= Errno(0x")?;
+        let number = u32::from_str_radix(number.strip_suffix(')')?, 16).ok()?;
+        let (_, table) = source.split_once("var errors =")?;
+        let (_, entry) = table.split_once(&format!("\t{number}:"))?;
+        let text = entry.split('"').nth(1)?;
+        Some(format!("case e == {}: return \"{text}\"\n", name.trim()))
+    };
+    let cases = String::from_iter(source.lines().filter_map(case));
+    format!(
+        "func linuxErrorText(e Errno) string {{\n\
+         switch {{\ncase !ShardlabFollowsLinux:\n{cases}}}\nreturn \"\"\n}}\n"
+    )
 }

@@ -129,27 +129,51 @@ impl GuestFiles {
         Ok(len)
     }
 
-    /// Treats the offset as [`read`](Self::read) does.
-    pub async fn write(&mut self, file: u32, offset: Option<u64>, bytes: &[u8]) -> WasiResult {
+    /// Treats the offset as [`read`](Self::read) does. Returns how many bytes it has written,
+    /// which may not be all if the disk fills up or fails.
+    pub async fn write(
+        &mut self,
+        file: u32,
+        offset: Option<u64>,
+        bytes: &[u8],
+    ) -> WasiResult<usize> {
         let size = self.size(self.name(file)?)?;
         let entry = self.get(file)?;
         let at = offset.unwrap_or(if entry.appends { size } else { entry.position });
-        let end = at.saturating_add(bytes.len() as u64);
-        self.reserve(file, end)?;
+        let bytes = &bytes[..self.fitting_len(size, at, bytes.len())?];
+        self.reserve(file, at.saturating_add(bytes.len() as u64))?;
         let name = self.name(file)?.to_owned();
-        match self.has_typical_disk {
-            _ if bytes.is_empty() && at > size => return Ok(()),
+        let len = match self.has_typical_disk {
+            _ if bytes.is_empty() && at > size => return Ok(0),
             true => self.write_pages(&name, at, bytes).await?,
-            false => self.disk.write_at(&name, at, bytes.to_vec()).await?,
-        }
-        self.note_change(&name, at, Some(bytes));
+            false => self.disk.write_at(&name, at, bytes.to_vec()).await.map(|()| bytes.len())?,
+        };
+        self.note_change(&name, at, Some(&bytes[..len]));
         let entry = self.get(file)?;
-        entry.position = if offset.is_none() { end } else { entry.position };
-        if entry.syncs { self.sync(file).await } else { Ok(()) }
+        entry.position = if offset.is_none() { at + len as u64 } else { entry.position };
+        if entry.syncs {
+            self.sync(file).await?;
+        }
+        Ok(len)
+    }
+
+    /// Shortens a write to a file of this size if only a part of it fits. If nothing fits, the
+    /// write goes ahead, so that its failure appears in the trace.
+    fn fitting_len(&mut self, size: u64, at: u64, len: usize) -> WasiResult<usize> {
+        let growth = at.saturating_add(len as u64).saturating_sub(size);
+        if growth == 0 || !self.disk.has_directories() {
+            return Ok(len);
+        }
+        self.recount_room(growth)?;
+        let free = self.room.min(self.instant.free_bytes().unwrap_or(u64::MAX));
+        Ok(match (size + free).saturating_sub(at) {
+            0 => len,
+            fitting => len.min(fitting as usize),
+        })
     }
 
     /// A page cache writes whole pages, so a write survives only with the earlier ones to its page.
-    async fn write_pages(&self, name: &str, at: u64, bytes: &[u8]) -> WasiResult {
+    async fn write_pages(&self, name: &str, at: u64, bytes: &[u8]) -> WasiResult<usize> {
         let start = at / PAGE * PAGE;
         let end = at + bytes.len() as u64;
         let old_end = self.size(name)?.clamp(start, end.next_multiple_of(PAGE));
@@ -157,9 +181,14 @@ impl GuestFiles {
         self.instant.open(name)?.read_at(start, &mut pages[..(old_end - start) as usize])?;
         pages[(at - start) as usize..][..bytes.len()].copy_from_slice(bytes);
         for (page, nth) in pages.chunks(PAGE as usize).zip(0..) {
-            self.disk.write_at(name, start + nth * PAGE, page.to_vec()).await?;
+            let offset = start + nth * PAGE;
+            let outcome = self.disk.write_at(name, offset, page.to_vec()).await;
+            if outcome.is_err() && offset > at && self.disk.has_directories() {
+                return Ok((offset - at) as usize);
+            }
+            outcome?;
         }
-        Ok(())
+        Ok(bytes.len())
     }
 
     pub async fn resize(&mut self, file: u32, size: u64) -> WasiResult {
@@ -185,12 +214,28 @@ impl GuestFiles {
             return Err(Errno::FileTooLarge);
         }
         let growth = end.saturating_sub(self.size(self.name(file)?)?);
-        if growth > self.room {
-            let used: WasiResult<u64> = self.instant.list()?.iter().map(|it| self.size(it)).sum();
-            self.room = self.capacity.saturating_sub(used?);
-        }
+        self.recount_room(growth)?;
         self.room = self.room.checked_sub(growth).ok_or(Errno::NoSpace)?;
         Ok(())
+    }
+
+    /// Makes `room` exact, unless it already covers this growth.
+    fn recount_room(&mut self, growth: u64) -> WasiResult {
+        if growth > self.room {
+            self.room = self.capacity.saturating_sub(self.used_bytes()?);
+        }
+        Ok(())
+    }
+
+    fn used_bytes(&self) -> WasiResult<u64> {
+        self.instant.list()?.iter().map(|it| self.size(it)).sum()
+    }
+
+    /// The total and the free bytes of the file system. A flat disk does not report them.
+    pub(super) fn space(&self) -> WasiResult<[u64; 2]> {
+        let on_disk = self.instant.free_bytes().filter(|_| self.disk.has_directories());
+        let on_disk = on_disk.ok_or(Errno::NotImplemented)?;
+        Ok([self.capacity, on_disk.min(self.capacity.saturating_sub(self.used_bytes()?))])
     }
 
     pub fn sync(&self, file: u32) -> impl Future<Output = WasiResult> + use<> {

@@ -16,6 +16,7 @@ pub(super) const WASI: &str = "wasi_snapshot_preview1";
 pub(super) const OWN: &str = "shardlab";
 const DEVICE_STATUS: [u64; 8] = [0, 0, DEVICE, 1, 0, 0, 0, 0];
 const NONBLOCK: u32 = 4;
+const FIRST_CPU_CLOCK: u32 = 2;
 /// The fuel for a call, so that a loop of calls ends about as soon as any other.
 const CALL_FUEL: u64 = 500;
 
@@ -130,7 +131,10 @@ fn process(linker: &mut Linker<GuestHost>) -> Result<()> {
     // Most calls are of this function, so it does without a future.
     let read_clock = |mut caller: Caller<'_, GuestHost>, clock: u32, _: u64, out: u32| {
         let (mut memory, host) = parts(&mut caller);
-        let outcome = memory.put_words(out, [host.clock.read(clock)]);
+        let outcome = match clock >= FIRST_CPU_CLOCK && host.follows_linux() {
+            true => Err(Errno::NotImplemented),
+            false => memory.put_words(out, [host.clock.read(clock)]),
+        };
         finish(&mut caller, 0, outcome.map_err(CallFailure::Errno))
     };
     linker.func_wrap(WASI, "clock_time_get", read_clock)?;
@@ -178,13 +182,13 @@ fn transfers(linker: &mut Linker<GuestHost>) -> Result<()> {
             } else if host.sockets.has(file) {
                 len = host.sockets.write(file, bytes)?;
             } else {
-                host.files.write(file, None, bytes).await?;
+                len = host.files.write(file, None, bytes).await?;
             }
             memory.put_size(out, len)
         }
         fd_pwrite(file: u32, list: u32, count: u32, offset: u64, out: u32) {
             let bytes = memory.buffer(list, count)?;
-            let len = host.files.write(file, Some(offset), bytes).await.map(|()| bytes.len())?;
+            let len = host.files.write(file, Some(offset), bytes).await?;
             memory.put_size(out, len)
         }
         fd_readdir(directory: u32, at: u32, room: u32, skipped: u64, out: u32) {

@@ -6,7 +6,7 @@ use super::imports::{CallFailure, OWN, WASI, define};
 use super::memory::{Errno, WasiResult};
 use super::sockets::Pollable;
 use labrpc::{NodeId, Time};
-use sim_streams::internal::{Ipv4Addr, SocketAddrV4, StreamHost, address_of};
+use sim_streams::internal::{Ipv4Addr, SocketAddrV4, StreamHost};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
@@ -57,6 +57,12 @@ impl GuestHost {
         self.machine.as_ref().ok_or(Errno::NotImplemented)
     }
 
+    /// False for a plan from release 0.1.3, whose calls must keep their results.
+    pub(super) fn follows_linux(&self) -> bool {
+        self.files.disk.has_directories()
+            || self.machine.as_ref().is_some_and(|it| it.streams.follows_linux())
+    }
+
     /// No two processes of a run have the same id.
     fn process_id(&self) -> u32 {
         let starts = self.machine.as_ref().map_or(0, |it| it.earlier_starts);
@@ -65,12 +71,14 @@ impl GuestHost {
 
     fn resolve_name(&self, name: &[u8]) -> WasiResult<Ipv4Addr> {
         let is = |known: &str| name.eq_ignore_ascii_case(known.as_bytes());
-        match self.machine()?.hosts.iter().find(|it| is(&it.0)) {
-            Some((_, node)) => Ok(address_of(*node)),
-            None if is("localhost") => Ok(Ipv4Addr::LOCALHOST),
-            None if is(&self.name) => Ok(address_of(self.env.id())),
-            None => Err(Errno::NotFound),
-        }
+        let machine = self.machine()?;
+        let node = match machine.hosts.iter().find(|it| is(&it.0)) {
+            Some((_, node)) => *node,
+            None if is("localhost") => return Ok(Ipv4Addr::LOCALHOST),
+            None if is(&self.name) => self.env.id(),
+            None => return Err(Errno::NotFound),
+        };
+        machine.streams.look_up(node).ok_or(Errno::Again)
     }
 }
 
@@ -80,6 +88,9 @@ fn address(ip: u32, port: u32) -> SocketAddrV4 {
 
 pub(super) fn define_process(linker: &mut Linker<GuestHost>) -> Result<()> {
     linker.func_wrap(OWN, "process_id", |it: Caller<'_, GuestHost>| it.data().process_id())?;
+    linker.func_wrap(OWN, "follows_linux", |it: Caller<'_, GuestHost>| {
+        u32::from(it.data().follows_linux())
+    })?;
     linker.func_wrap(OWN, "is_spinning", |mut it: Caller<'_, GuestHost>, site: u32| {
         u32::from(it.data_mut().is_spinning(site))
     })?;
@@ -97,20 +108,25 @@ pub(super) fn define_sockets(linker: &mut Linker<GuestHost>) -> Result<()> {
             let ip = host.resolve_name(memory.slice(at, len)?)?;
             memory.put(out, &ip.octets())
         }
-        listen(ip: u32, port: u32, out: u32) {
-            let listener = host.machine()?.streams.listen(address(ip, port)).map_err(Errno::from)?;
-            memory.put_size(out, host.sockets.add(Pollable::Listener(listener))?)
+        socket(out: u32) {
+            memory.put_size(out, host.sockets.add(Pollable::Unbound(Default::default()))?)
         }
-        connect(ip: u32, port: u32, out: u32) {
-            let stream = host.machine()?.streams.connect(address(ip, port)).map_err(Errno::from)?;
-            memory.put_size(out, host.sockets.add(Pollable::Stream(stream))?)
+        listen(socket: u32, ip: u32, port: u32) {
+            let network = host.machine()?.streams.clone();
+            host.sockets.start(socket, &network, address(ip, port), None)
+        }
+        connect(socket: u32, own_ip: u32, own_port: u32, ip: u32, port: u32) {
+            let network = host.machine()?.streams.clone();
+            let own = if host.follows_linux() { address(own_ip, own_port) } else { address(0, 0) };
+            host.sockets.start(socket, &network, own, Some(address(ip, port)))
         }
         addresses(socket: u32, out: u32) {
             let word = |it: SocketAddrV4| u64::from(it.ip().to_bits()) | u64::from(it.port()) << 32;
             memory.put_words(out, host.sockets.addresses(socket)?.map(word))
         }
         set_socket_option(socket: u32, level: u32, name: u32, value: u32) {
-            host.sockets.set_option(socket, (level, name), value)
+            let outcome = host.sockets.set_option(socket, (level, name), value);
+            if host.follows_linux() { outcome } else { Ok(()) }
         }
         outcome(pending: u32) { host.sockets.outcome(pending).await }
     }
@@ -134,6 +150,7 @@ pub(super) fn define_files(linker: &mut Linker<GuestHost>) -> Result<()> {
             let sync = Pollable::Sync(Box::pin(host.files.sync(file)));
             memory.put_size(out, host.sockets.add(sync)?)
         }
+        disk_space(out: u32) { memory.put_words(out, host.files.space()?) }
         lock_file(file: u32, mode: u32) { host.files.lock(file, mode) }
         map_file(file: u32, offset: u64, at: u32, len: u32, asked: u64) {
             host.files.map(memory, file, offset..offset.saturating_add(asked), (at, len))

@@ -21,6 +21,7 @@ pub enum Errno {
     NameTooLong = 37,
     NetworkUnreachable = 40,
     NotFound = 44,
+    NoSuchOption = 50,
     NoSpace = 51,
     NotImplemented = 52,
     NotDirectory = 54,

@@ -59,7 +59,11 @@ impl GuestFiles {
             Err(_) if how & CREATE != 0 => self.disk.append(&path, "").await.map(|()| path)?,
             found => found?,
         };
+        let wants_to_write = rights & MAY_WRITE != 0 && how & ONLY_DIRECTORY == 0;
         match is_directory(&name) {
+            true if wants_to_write && self.disk.has_directories() => {
+                return Err(Errno::IsDirectory);
+            }
             true if how & (CREATE | TRUNCATE) != 0 => return Err(Errno::IsDirectory),
             false if how & ONLY_DIRECTORY != 0 => return Err(Errno::NotDirectory),
             false if how & TRUNCATE != 0 && self.size(&name)? > 0 => {
@@ -120,7 +124,13 @@ impl GuestFiles {
         if !as_directory && is_open(name) {
             let copy = (0..).map(|nth| format!("{ORPHAN}{nth}")).find(|it| !is_open(it));
             let copy = copy.expect("few files are open");
-            self.instant.create(&copy)?.write_at(0, &self.instant.read(name)?)?;
+            let file = self.instant.create(&copy)?;
+            let content = self.instant.read(name)?;
+            if self.disk.has_directories() {
+                // Removing a file must work on a full disk, where only a truncation can grow one.
+                file.truncate(content.len() as u64)?;
+            }
+            file.write_at(0, &content)?;
             self.redirect(name, &copy);
         }
         // A mapping without a descriptor keeps its bytes, and no write reaches it.

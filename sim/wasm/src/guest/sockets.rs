@@ -2,7 +2,7 @@
 //! No call on them blocks.
 
 use super::memory::{Errno, WasiResult};
-use sim_streams::internal::{ByteStream, SocketAddrV4, StreamError, StreamListener};
+use sim_streams::internal::{ByteStream, SocketAddrV4, StreamError, StreamHost, StreamListener};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::ops::Range;
@@ -20,9 +20,17 @@ const SO_LINGER: (u32, u32) = (1, 13);
 const TCP_KEEPIDLE: (u32, u32) = (6, 4);
 const TCP_KEEPINTVL: (u32, u32) = (6, 5);
 const TCP_KEEPCNT: (u32, u32) = (6, 6);
+/// `SO_REUSEADDR`, `SO_SNDBUF`, `SO_RCVBUF`, `SO_REUSEPORT`, `TCP_NODELAY` and `TCP_USER_TIMEOUT`.
+/// They succeed without an effect, because common libraries give up if they fail.
+const IGNORED_OPTIONS: [(u32, u32); 6] = [(1, 2), (1, 7), (1, 8), (1, 15), (6, 1), (6, 18)];
+
+/// The options that a socket passes on to its future connections.
+type SocketOptions = BTreeMap<(u32, u32), u32>;
 
 pub(super) enum Pollable {
-    Listener(StreamListener),
+    /// A socket that neither listens nor connects yet.
+    Unbound(SocketOptions),
+    Listener(StreamListener, SocketOptions),
     Stream(ByteStream),
     Sync(Pin<Box<dyn Future<Output = WasiResult> + Send>>),
     Synced(WasiResult),
@@ -52,6 +60,25 @@ fn at_once<T>(call: impl FnOnce(&Context<'_>) -> Poll<Result<T, StreamError>>) -
     }
 }
 
+fn apply_option(stream: &ByteStream, option: (u32, u32), value: u32) {
+    let seconds = Duration::from_secs(value.into());
+    match option {
+        SO_LINGER => stream.set_reset_on_close(value == 0),
+        SO_KEEPALIVE => stream.set_keep_alive(|it| it.is_enabled = value != 0),
+        TCP_KEEPIDLE => stream.set_keep_alive(|it| it.idle = seconds),
+        TCP_KEEPINTVL => stream.set_keep_alive(|it| it.interval = seconds),
+        TCP_KEEPCNT => stream.set_keep_alive(|it| it.probes = value),
+        _ => {}
+    }
+}
+
+fn with_options(stream: ByteStream, options: &SocketOptions) -> Pollable {
+    for (option, value) in options {
+        apply_option(&stream, *option, *value);
+    }
+    Pollable::Stream(stream)
+}
+
 impl GuestSockets {
     pub(super) fn has(&self, descriptor: u32) -> bool {
         self.0.contains_key(&descriptor)
@@ -76,17 +103,37 @@ impl GuestSockets {
 
     pub(super) fn addresses(&self, socket: u32) -> WasiResult<[SocketAddrV4; 2]> {
         match self.0.get(&socket) {
-            Some(Pollable::Listener(listener)) => Ok([listener.address(); 2]),
+            Some(Pollable::Listener(listener, _)) => Ok([listener.address(); 2]),
             _ => Ok(self.stream(socket)?.addresses()?),
         }
     }
 
+    /// Connects a new socket to `remote`, or lets it listen if that is `None`.
+    pub(super) fn start(
+        &mut self,
+        socket: u32,
+        network: &StreamHost,
+        local: SocketAddrV4,
+        remote: Option<SocketAddrV4>,
+    ) -> WasiResult {
+        let Some(Pollable::Unbound(options)) = self.0.get(&socket) else {
+            return Err(Errno::BadDescriptor);
+        };
+        let started = match remote {
+            Some(remote) => with_options(network.connect_from(local, remote)?, options),
+            None => Pollable::Listener(network.listen(local)?, options.clone()),
+        };
+        self.0.insert(socket, started);
+        Ok(())
+    }
+
     pub(super) fn accept(&mut self, listener: u32) -> WasiResult<usize> {
-        let Some(Pollable::Listener(listener)) = self.0.get(&listener) else {
+        let Some(Pollable::Listener(listener, options)) = self.0.get(&listener) else {
             return Err(Errno::BadDescriptor);
         };
         let stream = at_once(|context| listener.poll_accept(context).map(Ok))?;
-        self.add(Pollable::Stream(stream))
+        let accepted = with_options(stream, options);
+        self.add(accepted)
     }
 
     pub(super) fn read(&self, socket: u32, into: &mut [u8]) -> WasiResult<usize> {
@@ -97,25 +144,25 @@ impl GuestSockets {
         self.stream(socket).and_then(|it| at_once(|context| it.poll_write(context, bytes)))
     }
 
-    /// Sets a keep-alive option or the linger time of a connection. Other options have no effect.
-    pub(super) fn set_option(&self, socket: u32, option: (u32, u32), value: u32) -> WasiResult {
-        let Ok(stream) = self.stream(socket) else { return Ok(()) };
-        let seconds = Duration::from_secs(value.into());
-        let mut result = Ok(());
-        match option {
-            SO_LINGER => stream.set_reset_on_close(value == 0),
-            SO_KEEPALIVE => stream.set_keep_alive(|it| it.is_enabled = value != 0),
-            TCP_KEEPIDLE | TCP_KEEPINTVL | TCP_KEEPCNT => {
-                stream.set_keep_alive(|it| match (option, value) {
-                    (TCP_KEEPIDLE, 1..=32_767) => it.idle = seconds,
-                    (TCP_KEEPINTVL, 1..=32_767) => it.interval = seconds,
-                    (TCP_KEEPCNT, 1..=127) => it.probes = value,
-                    _ => result = Err(Errno::Invalid),
-                })
-            }
-            _ => {}
+    pub(super) fn set_option(&mut self, socket: u32, option: (u32, u32), value: u32) -> WasiResult {
+        let valid = match option {
+            SO_LINGER | SO_KEEPALIVE => 0..=u32::MAX,
+            TCP_KEEPIDLE | TCP_KEEPINTVL => 1..=32_767,
+            TCP_KEEPCNT => 1..=127,
+            _ if IGNORED_OPTIONS.contains(&option) => return Ok(()),
+            _ => return Err(Errno::NoSuchOption),
+        };
+        if !valid.contains(&value) {
+            return Err(Errno::Invalid);
         }
-        result
+        match self.0.get_mut(&socket) {
+            Some(Pollable::Stream(stream)) => apply_option(stream, option, value),
+            Some(Pollable::Unbound(options) | Pollable::Listener(_, options)) => {
+                options.insert(option, value);
+            }
+            _ => return Err(Errno::BadDescriptor),
+        }
+        Ok(())
     }
 
     /// Bit 0 of `directions` is reading, and bit 1 is writing.
@@ -146,7 +193,8 @@ impl GuestSockets {
     ) -> Poll<WasiResult> {
         let entry = self.0.get_mut(&descriptor).ok_or(Errno::BadDescriptor)?;
         match entry {
-            Pollable::Listener(listener) => listener.poll_ready(context).map(Ok),
+            Pollable::Unbound(_) => Poll::Ready(Err(Errno::Invalid)),
+            Pollable::Listener(listener, _) => listener.poll_ready(context).map(Ok),
             Pollable::Stream(it) if for_reading => it.poll_readable(context)?.map(|_| Ok(())),
             Pollable::Stream(it) => it.poll_writable(context)?.map(|_| Ok(())),
             Pollable::Synced(outcome) => Poll::Ready(*outcome),
