@@ -3,15 +3,15 @@
 use labrpc::sim::{
     DiskConditions, EventTime, Observed, Observer, Setup, SimCommand, SimDuration, SimHandle, View,
 };
-use labrpc::{Env, NodeId, lock};
-use sim_streams::internal::StreamNetwork;
+use labrpc::{Env, NodeId, Tuning, lock};
+use sim_streams::internal::{FaultChances, StreamNetwork};
 use sim_wasm::internal::GuestMachine;
 use sim_wasm::{GuestInput, GuestModule, GuestSetup};
 use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
 
 const NODE: NodeId = NodeId(1);
-const SOURCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/probe");
+pub(crate) const SOURCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/probe");
 
 static PROBE: LazyLock<Option<GuestModule>> =
     LazyLock::new(|| testkit::tool::has_go().then(|| GuestModule::open(SOURCE.as_ref()).unwrap()));
@@ -24,6 +24,15 @@ impl Observer for Unobserved {
 
 /// The messages and the failure of the probe in 10 s. It gets the commands and a line after 5 s.
 fn probe(mode: &str, seed: u64, commands: Vec<SimCommand>) -> Option<Vec<String>> {
+    probe_with(Vec::new(), mode, seed, commands)
+}
+
+pub(crate) fn probe_with(
+    settings: Vec<(&'static str, u64)>,
+    mode: &str,
+    seed: u64,
+    commands: Vec<SimCommand>,
+) -> Option<Vec<String>> {
     let module = PROBE.clone()?;
     let input = GuestInput::default();
     let seen = Arc::new(Mutex::default());
@@ -47,11 +56,13 @@ fn probe(mode: &str, seed: u64, commands: Vec<SimCommand>) -> Option<Vec<String>
             let failure = if setup.arguments[0].starts_with("server-") {
                 let network = StreamNetwork::default();
                 network.follow_linux();
+                network.set_fault_chances(FaultChances { reset: 0, failed_lookup: 1_000_000 });
                 let machine = GuestMachine {
                     streams: network.attach(&env),
-                    hosts: Vec::new(),
+                    hosts: vec![("n2".into(), NodeId(2))],
                     files: vec![("etc/state".into(), "initial".into())],
-                    has_typical_disk: setup.arguments[0] == "server-pages",
+                    has_typical_disk: setup.arguments[0] == "server-pages"
+                        || env.disk().has_directories(),
                     last_wall_time,
                     earlier_starts: 0,
                 };
@@ -64,6 +75,7 @@ fn probe(mode: &str, seed: u64, commands: Vec<SimCommand>) -> Option<Vec<String>
     };
     let main = move |sim: SimHandle| async move {
         sim.add_node(NODE, DiskConditions { keep, tear: 0, ..Default::default() }, Arc::new(boot));
+        sim.tune(Tuning::new(settings, None));
         sim.execute(SimCommand::Boot { node: NODE });
         sim.sleep(Duration::from_secs(5)).await;
         commands.into_iter().for_each(|command| sim.execute(command));
@@ -96,6 +108,41 @@ fn the_clock_is_that_of_the_node_and_advances_for_a_loop_that_polls_it() {
     expect("clock", vec![], &["2026 2s"]);
     let jump = SimCommand::ClockJump { node: NODE, by: SimDuration::secs(55) };
     expect("clock", vec![jump], &["2026 2s", "a minute later"]);
+}
+
+#[test]
+fn a_step_of_the_wall_clock_leaves_the_monotonic_clock_alone() {
+    for (direction, elapsed) in [(1, "6s 1m6s"), (2, "6s -54s")] {
+        let step = SimCommand::ClockJump { node: NODE, by: SimDuration::secs(60) };
+        let settings = vec![("wall_clock_steps", direction)];
+        let Some(seen) = probe_with(settings, "step", 0, vec![step]) else { return };
+        assert_eq!(seen, [elapsed]);
+    }
+}
+
+#[test]
+fn a_full_disk_takes_what_fits_and_honours_reservations() {
+    let conditions = DiskConditions { capacity: Some(0), ..Default::default() };
+    let fill = SimCommand::Disk { node: NODE, conditions };
+    let settings = vec![("file_system", 1), ("disk_room_left", 10_000)];
+    let Some(seen) = probe_with(settings, "server-full", 0, vec![fill]) else { return };
+    let lines = [
+        "<nil> 1022 MiB",
+        "no space left on device 8192",
+        "10000 write log: no space left on device",
+        "1048576 <nil>",
+        "0 <nil> <nil> 8192",
+    ];
+    assert_eq!(seen, lines);
+}
+
+#[test]
+fn a_write_that_fails_midway_leaves_the_position_and_the_mappings_at_the_end_of_the_file() {
+    let conditions = DiskConditions { write_error: 300_000, ..Default::default() };
+    let fail = SimCommand::Disk { node: NODE, conditions };
+    let settings = vec![("file_system", 1)];
+    let Some(seen) = probe_with(settings, "server-failing", 0, vec![fail]) else { return };
+    assert_eq!(seen, ["write log: input/output error true true true"]);
 }
 
 #[test]
@@ -161,13 +208,14 @@ fn the_sockets_of_a_server_have_names_deadlines_and_errors() {
         "i/o timeout",
         "lookup nowhere: no such host",
         "shardlab simulates only TCP",
+        "lookup n2: server misbehaving true",
     ];
     expect("server-sockets", vec![], &lines);
 }
 
 #[test]
 fn the_keep_alive_and_linger_options_of_a_server_take_effect() {
-    let lines = ["<nil>", "fd_write: broken pipe", "fd_read: connection reset by peer"];
+    let lines = ["<nil>", "write: broken pipe", "read: connection reset by peer"];
     let jump = SimCommand::ClockJump { node: NODE, by: SimDuration::secs(60) };
     expect("server-options", vec![jump], &lines);
 }

@@ -5,6 +5,7 @@ package main
 // These parts build for WASI only because the builder falls back to the files for Linux.
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -18,7 +19,8 @@ import (
 var partsForLinux = map[string]func(){
 	"process": process, "listing": listing, "locks": locks, "mapping": mapping,
 	"server-sync": syncs, "server-sockets": sockets, "server-state": state, "server-pages": pages,
-	"server-options": socketOptions,
+	"server-options": socketOptions, "server-full": fullDisk, "server-failing": failingDisk,
+	"step": clockStep, "server-conformance": conformance,
 }
 
 func process() {
@@ -62,11 +64,11 @@ func locks() {
 func mapping() {
 	file, _ := os.Create("db")
 	file.WriteString("one")
-	bytes, err := syscall.Mmap(int(file.Fd()), 0, 10<<30, syscall.PROT_READ, syscall.MAP_SHARED)
+	mapped, err := syscall.Mmap(int(file.Fd()), 0, 10<<30, syscall.PROT_READ, syscall.MAP_SHARED)
 	os.Rename("db", "moved")
 	file.WriteAt([]byte("two"), 4)
 	file.Truncate(6)
-	fmt.Printf("%q %v\n", bytes[:7], err)
+	fmt.Printf("%q %v\n", mapped[:7], err)
 	file.WriteAt([]byte("far"), 17<<20)
 }
 
@@ -120,6 +122,8 @@ func sockets() {
 		_, err := net.DialTimeout(target[0], target[1], time.Second)
 		fmt.Println(errors.Unwrap(err))
 	}
+	_, err = net.LookupHost("n2")
+	fmt.Println(err, err.(*net.DNSError).IsTemporary)
 }
 
 // The peer forgets a closed connection after a minute, which only a keep-alive probe reveals.
@@ -143,4 +147,45 @@ func socketOptions() {
 	accepted.Close()
 	_, err := stream.Read(make([]byte, 1))
 	fmt.Println(errors.Unwrap(err))
+}
+
+// The tests inject their faults after five seconds.
+func awaitFault() { time.Sleep(6 * time.Second) }
+
+func clockStep() {
+	start := time.Now()
+	awaitFault()
+	wallOnly := start.Round(0)
+	fmt.Println(time.Since(start).Round(time.Second), time.Since(wallOnly).Round(time.Second))
+}
+
+func freeBytes() uint64 {
+	var status syscall.Statfs_t
+	check(syscall.Statfs(".", &status))
+	return status.Bavail * uint64(status.Bsize)
+}
+
+func fullDisk() {
+	reserved := must(os.Create("reserved"))
+	log := must(os.Create("log"))
+	fmt.Println(syscall.Fallocate(fd(reserved), 0, 0, 1<<20), freeBytes()>>20, "MiB")
+	awaitFault()
+	fmt.Println(syscall.Fallocate(fd(log), 0, 0, 10_001), freeBytes())
+	fmt.Println(log.Write(make([]byte, 20_000)))
+	fmt.Println(reserved.Write(make([]byte, 1<<20)))
+	fmt.Println(freeBytes(), os.Remove("log"), log.Close(), freeBytes())
+}
+
+func failingDisk() {
+	log := must(os.Create("log"))
+	mapped := must(syscall.Mmap(fd(log), 0, 4<<20, syscall.PROT_READ, syscall.MAP_SHARED))
+	awaitFault()
+	var count int
+	var err error
+	for count == 0 {
+		count, err = log.Write(bytes.Repeat([]byte("x"), len(mapped)))
+	}
+	position := must(log.Seek(0, io.SeekCurrent))
+	size := must(log.Stat()).Size()
+	fmt.Println(err, size == int64(count), position == size, bytes.IndexByte(mapped, 0) == count)
 }

@@ -1,0 +1,171 @@
+//go:build linux
+
+package main
+
+// These probes run both on Linux and in the simulator. Each has its own directory, and its result
+// must not depend on timing, on the user, or on port numbers.
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"runtime"
+	"strings"
+	"syscall"
+	"time"
+)
+
+func conformance() {
+	groups := []func(){
+		probeFiles, probePaths, probeSpace, probeLocksAndMappings, probeProcess,
+		probeStreams, probeDialing, probeOptions, probeNames,
+	}
+	for _, group := range groups {
+		group()
+	}
+	if runtime.GOOS == "linux" {
+		os.Exit(0)
+	}
+}
+
+// try runs a probe in a new directory, which holds the file "f" and the directories "d/e".
+func try(name string, probe func() any) {
+	check(os.MkdirAll(name+"/d/e", 0o700))
+	check(os.Chdir(name))
+	check(os.WriteFile("f", []byte("hello"), 0o600))
+	fmt.Printf("%s: %v\n", name, probe())
+	for _, resource := range resources {
+		resource.Close()
+	}
+	resources = nil
+	check(os.Chdir(".."))
+}
+
+var resources []io.Closer
+
+// keep holds a file or a socket open until the probe ends, so that no finalizer closes it.
+func keep[T io.Closer](resource T, err error) T {
+	resources = append(resources, must(resource, err))
+	return resource
+}
+
+func check(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
+
+func must[T any](value T, err error) T {
+	check(err)
+	return value
+}
+
+func all(values ...any) any          { return values }
+func errorOf(_ any, err error) error { return err }
+func open(flags int) *os.File        { return keep(os.OpenFile("f", flags, 0)) }
+func fd(file *os.File) int           { return int(file.Fd()) }
+func content(name string) string     { return fmt.Sprintf("%q", must(os.ReadFile(name))) }
+
+func probeFiles() {
+	x := []byte("x")
+	try("append", func() any {
+		return all(must(open(os.O_WRONLY|os.O_APPEND).Write(x)), content("f"))
+	})
+	try("write-past-end", func() any { return all(must(open(os.O_RDWR).WriteAt(x, 7)), content("f")) })
+	try("read-past-end", func() any { return all(open(os.O_RDONLY).ReadAt(make([]byte, 9), 2)) })
+	try("write-read-only", func() any { return all(open(os.O_RDONLY).Write(x)) })
+	try("read-write-only", func() any { return all(open(os.O_WRONLY).Read(x)) })
+	try("seek-negative", func() any { return all(open(os.O_RDONLY).Seek(-9, io.SeekEnd)) })
+	try("truncate", func() any { return all(os.Truncate("f", 2), os.Truncate("f", 3), content("f")) })
+	try("exclusive", func() any { return errorOf(os.OpenFile("f", os.O_CREATE|os.O_EXCL, 0o600)) })
+	try("sync", func() any { return all(open(os.O_RDWR).Sync(), keep(os.Open("d")).Sync()) })
+	try("remove-open", func() any {
+		file := open(os.O_RDONLY)
+		return all(os.Remove("f"), string(must(io.ReadAll(file))))
+	})
+	try("replace-open", func() any {
+		file := open(os.O_RDONLY)
+		check(os.WriteFile("g", x, 0o600))
+		return all(os.Rename("g", "f"), string(must(io.ReadAll(file))), content("f"))
+	})
+	try("chmod", func() any { return all(os.Chmod("f", 0o640), must(os.Stat("f")).Mode()) })
+	try("modification-time", func() any { return must(os.Stat("f")).ModTime().Year() > 2000 })
+	try("chtimes", func() any { return os.Chtimes("f", time.Now(), time.Now()) })
+	try("links", func() any { return all(os.Link("f", "g"), os.Symlink("f", "h")) })
+}
+
+func probePaths() {
+	try("missing", func() any { return all(errorOf(os.Open("g")), errorOf(os.Create("g/h"))) })
+	try("empty-path", func() any { return all(errorOf(os.Stat("")), errorOf(os.Open(""))) })
+	try("below-file", func() any { return errorOf(os.Stat("f/g")) })
+	try("unclean-path", func() any { return all(errorOf(os.Stat("f/")), errorOf(os.Stat("g/../f"))) })
+	try("long-name", func() any { return syscall.Mkdir(strings.Repeat("x", 300), 0o700) })
+	try("list", func() any { return all(os.ReadDir(".")) })
+	try("mkdir-twice", func() any { return os.Mkdir("d", 0o700) })
+	try("remove-directory", func() any { return all(os.Remove("d"), os.RemoveAll("d")) })
+	try("remove-wrong-type", func() any { return all(syscall.Unlink("d"), syscall.Rmdir("f")) })
+	try("read-directory", func() any { return errorOf(os.ReadFile("d")) })
+	try("write-directory", func() any { return errorOf(os.OpenFile("d", os.O_WRONLY, 0)) })
+	try("rename-directory", func() any { return all(os.Rename("d", "g"), must(os.ReadDir("g"))) })
+	try("rename-into-itself", func() any { return os.Rename("d", "d/g") })
+	try("rename-wrong-type", func() any {
+		return all(syscall.Rename("f", "d"), syscall.Rename("d", "f"))
+	})
+}
+
+func probeSpace() {
+	allocate := func(mode uint32, length int64) any {
+		err := syscall.Fallocate(fd(open(os.O_RDWR)), mode, 0, length)
+		return all(err, must(os.Stat("f")).Size())
+	}
+	try("fallocate", func() any { return all(allocate(0, 9000), allocate(0, 1), allocate(0, 0)) })
+	try("fallocate-keep-size", func() any { return allocate(1, 9000) })
+	try("sparse-file", func() any { return all(os.Truncate("f", 2<<30), os.Remove("f")) })
+	try("statfs", func() any {
+		var it syscall.Statfs_t
+		err := syscall.Statfs(".", &it)
+		return all(err, 0 < it.Bavail && it.Bavail <= it.Blocks, syscall.Statfs("g", &it))
+	})
+}
+
+func probeLocksAndMappings() {
+	lock := func(how int) error { return syscall.Flock(fd(open(os.O_RDWR)), how|syscall.LOCK_NB) }
+	try("flock", func() any {
+		return all(lock(syscall.LOCK_SH), lock(syscall.LOCK_SH), lock(syscall.LOCK_EX))
+	})
+	fcntl := func(command int) error {
+		lock := syscall.Flock_t{Type: syscall.F_WRLCK}
+		return syscall.FcntlFlock(open(os.O_RDWR).Fd(), command, &lock)
+	}
+	const setOpenFileLock = 37
+	try("process-lock", func() any { return all(fcntl(syscall.F_SETLK), fcntl(syscall.F_SETLK)) })
+	try("open-file-lock", func() any { return fcntl(setOpenFileLock) })
+	try("mmap", func() any {
+		file := open(os.O_RDWR)
+		mapped := must(syscall.Mmap(fd(file), 0, 5, syscall.PROT_READ, syscall.MAP_SHARED))
+		defer syscall.Munmap(mapped)
+		must(file.WriteString("j"))
+		return string(mapped)
+	})
+	try("mmap-writable", func() any {
+		return errorOf(syscall.Mmap(fd(open(os.O_RDWR)), 0, 5, syscall.PROT_WRITE, syscall.MAP_SHARED))
+	})
+}
+
+func probeProcess() {
+	try("error-texts", func() any {
+		return all(syscall.EIO, syscall.ENOSPC, syscall.EMFILE, syscall.ENOTSUP, syscall.EHOSTDOWN)
+	})
+	try("process-exists", func() any { return syscall.Kill(os.Getpid(), 0) })
+	var limit syscall.Rlimit
+	try("file-limit", func() any {
+		check(syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit))
+		return syscall.Setrlimit(syscall.RLIMIT_NOFILE, &limit)
+	})
+	try("other-limits", func() any { return syscall.Getrlimit(syscall.RLIMIT_CPU, &limit) })
+	try("rusage", func() any { return syscall.Getrusage(syscall.RUSAGE_SELF, new(syscall.Rusage)) })
+	try("umask", func() any { return syscall.Umask(syscall.Umask(0o027)) })
+	try("pipe", func() any { return syscall.Pipe(make([]int, 2)) })
+	try("dev-null", func() any { return content(os.DevNull) })
+	try("proc", func() any { return errorOf(os.Stat("/proc/self")) })
+}
