@@ -15,6 +15,7 @@ mod forks;
 mod go_labs;
 mod go_servers;
 mod installation;
+mod planted_store;
 #[cfg(feature = "zoo")]
 mod reference;
 mod report;
