@@ -83,5 +83,6 @@ pub fn service() -> TokioService<String> {
         .put(async |host, key, value| ask(host, format!("put {key} {value}")).await.map(drop))
         .append(async |host, key, value| ask(host, format!("append {key} {value}")).await.map(drop))
         .servers(2)
+        .clients(4)
         .does_not_survive(&[])
 }
