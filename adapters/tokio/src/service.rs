@@ -52,7 +52,7 @@ impl<C: Clone + Send + 'static> TokioService<C> {
             name: name.into(),
             nodes: 1,
             servers_talk: true,
-            faults: ServerFault::all_except(ServerFault::RARELY_SURVIVED),
+            faults: ServerFault::usually_survived(),
             strict_disk: true,
             operations: BTreeMap::new(),
             finally: Vec::new(),
@@ -169,10 +169,16 @@ impl<C: Clone + Send + 'static> TokioService<C> {
         self
     }
 
-    /// Injects all kinds of faults except these. The default is `AddressChanges`, `Corruption` and
-    /// `LostDisks`. Excluding `Kills` also excludes every other kind that ends a process.
-    pub fn does_not_survive(self, kinds: &[ServerFault]) -> Self {
-        self.faults(&ServerFault::all_except(kinds))
+    /// Leaves out these kinds of faults. `Kills` stands for every kind that ends a process.
+    pub fn does_not_survive(mut self, kinds: &[ServerFault]) -> Self {
+        self.workload.faults.retain(|kind| !kind.is_excluded_by(kinds));
+        self
+    }
+
+    /// Adds kinds of faults. `AddressChanges`, `Corruption` and `LostDisks` are off by default.
+    pub fn also_survives(mut self, kinds: &[ServerFault]) -> Self {
+        self.workload.faults.extend(kinds);
+        self
     }
 
     /// Injects only these kinds of faults.

@@ -18,7 +18,10 @@ pub(crate) struct SystemFile {
     pub(crate) name: String,
     pub(crate) nodes: u32,
     faults: Option<Vec<FaultKind>>,
-    does_not_survive: Option<Vec<FaultKind>>,
+    #[serde(default)]
+    does_not_survive: Vec<FaultKind>,
+    #[serde(default)]
+    also_survives: Vec<FaultKind>,
     #[serde(default)]
     pub(crate) build: BuildTable,
     #[serde(default)]
@@ -185,8 +188,10 @@ impl SystemFile {
     }
 
     fn survived_faults(&self) -> Vec<FaultKind> {
-        let excluded = self.does_not_survive.as_deref().unwrap_or(FaultKind::RARELY_SURVIVED);
-        self.faults.clone().unwrap_or_else(|| FaultKind::all_except(excluded))
+        let usual = self.faults.clone().unwrap_or_else(FaultKind::usually_survived);
+        let mut kinds = [usual, self.also_survives.clone()].concat();
+        kinds.retain(|kind| !kind.is_excluded_by(&self.does_not_survive));
+        kinds
     }
 
     fn check_faults(&self) -> Result<(), String> {
@@ -194,12 +199,13 @@ impl SystemFile {
         let own_arguments = self.node.values().flat_map(|it| &it.arguments);
         let mut texts =
             arguments.iter().chain(own_arguments).chain(environment.values()).chain(files.values());
-        if self.faults.is_some() && self.does_not_survive.is_some() {
-            Err("`faults` and `does_not_survive` both choose the faults; omit one".into())
+        let mut named = self.faults.iter().flatten().chain(&self.also_survives);
+        if let Some(kind) = named.find(|kind| kind.is_excluded_by(&self.does_not_survive)) {
+            Err(format!("`{}` is asked for, but `does_not_survive` rules it out", kind.name()))
         } else if self.survived_faults().contains(&FaultKind::AddressChanges)
             && texts.any(|text| text.contains("{ip}"))
         {
-            Err("`{ip}` is a fixed address; use `{host}`, or exclude `address-changes`".into())
+            Err("`{ip}` is a fixed address; use `{host}`, or leave out `address-changes`".into())
         } else {
             Ok(())
         }
@@ -277,8 +283,16 @@ mod tests {
             ("nodes = 2", "nodes = 4294967295", "`nodes` is 4294967295; use 1 to 9"),
             ("nodes = 2", "", "missing field `nodes`"),
             ("nodes", "faults = ['kill']\nnodes", "line 2: unknown variant `kill`"),
-            ("nodes", "faults = []\ndoes_not_survive = []\nnodes", "omit one"),
-            ("nodes", "does_not_survive = []\nserver.arguments = ['{ip}']\nnodes", "fixed address"),
+            (
+                "nodes",
+                "faults = ['lost-disks']\ndoes_not_survive = ['kills']\nnodes",
+                "rules it out",
+            ),
+            (
+                "nodes",
+                "also_survives = ['address-changes']\nserver.arguments = ['{ip}']\nnodes",
+                "fixed address",
+            ),
             ("'a'", "'A b'", "the name `A b`"),
             ("[client]", "[client]\nkey = 1", "line 4: unknown field `key`"),
             ("[client]", "[client]\nrate = 9999", "use 1 to 2500"),

@@ -4,7 +4,9 @@
 use super::search::{Edit, SpecEdit};
 use crate::internal::RunSpec;
 use crate::plan::{Knobs, SETTINGS};
-use labrpc::settings::{DISK_FAULTS_EXCUSE_EXITS, FILE_SYSTEM, LINUX_TCP, WALL_CLOCK_STEPS};
+use labrpc::settings::{
+    DISK_FAULTS_EXCUSE_EXITS, FAILED_SYNC_KEEPS_CACHE, FILE_SYSTEM, LINUX_TCP, WALL_CLOCK_STEPS,
+};
 use labrpc::sim::{DiskConditions, NetConditions};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -29,7 +31,10 @@ const MODELS: [&str; 4] =
 
 /// Edits that reset all settings, then each of the laboratory, then each of the system.
 pub(super) fn settings(spec: &RunSpec) -> Vec<SpecEdit> {
-    let stays = |name: &str| MODELS.contains(&name);
+    let has_file_system = spec.settings.contains_key(FILE_SYSTEM.name);
+    let stays = move |name: &str| {
+        MODELS.contains(&name) || (has_file_system && name == FAILED_SYNC_KEEPS_CACHE.name)
+    };
     let own = spec.settings.keys().filter(|name| name.contains('.')).cloned();
     let names = SETTINGS.iter().map(|it| it.name.to_string()).chain(own);
     let names = names.filter(|name| !stays(name));

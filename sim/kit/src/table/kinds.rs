@@ -58,17 +58,19 @@ kinds! {
 
 #[doc(hidden)]
 impl FaultKind {
-    /// What a program is assumed not to survive, unless it says otherwise. These kinds take
+    /// What a program is assumed to survive unless it says otherwise. The other kinds take
     /// redundant copies or service discovery, so most correct programs would fail.
-    pub const RARELY_SURVIVED: &[FaultKind] =
-        &[Self::AddressChanges, Self::Corruption, Self::LostDisks];
+    pub fn usually_survived() -> Vec<FaultKind> {
+        Self::all_except(&[Self::AddressChanges, Self::Corruption, Self::LostDisks])
+    }
 
-    /// All kinds but these, and those that include one of them.
     pub fn all_except(excluded: &[FaultKind]) -> Vec<FaultKind> {
-        let is_excluded = |kind: &FaultKind| {
-            excluded.contains(kind) || (excluded.contains(&Self::Kills) && kind.ends_processes())
-        };
-        Self::ALL.iter().copied().filter(|kind| !is_excluded(kind)).collect()
+        Self::ALL.iter().copied().filter(|kind| !kind.is_excluded_by(excluded)).collect()
+    }
+
+    /// Whether this is one of these kinds, or includes one of them.
+    pub fn is_excluded_by(self, excluded: &[FaultKind]) -> bool {
+        excluded.contains(&self) || (excluded.contains(&Self::Kills) && self.ends_processes())
     }
 
     /// Whether the disk returns errors or loses durable data. Such kinds get runs of their own,

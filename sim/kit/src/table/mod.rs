@@ -16,7 +16,7 @@ use FaultKind::*;
 use labrpc::Rng;
 use labrpc::sim::SimDuration;
 use rhythm::Rhythm;
-use sim_model::plan::Plan;
+use sim_model::plan::{Action, Plan, Selector};
 use std::ops::Range;
 
 struct FaultRow {
@@ -160,12 +160,24 @@ impl FaultProfile {
         if kinds.iter().any(|kind| kind.shows_after_restart()) && !has_restarts {
             kinds.extend(self.survived(CRASHES).pop().filter(|_| rng.chance(700_000)));
         }
-        for kind in kinds {
+        for &kind in &kinds {
             let timing = rows_of(kind)[0].timing;
             let mut draw = FaultDraw::of_kind(self, plan, rng, kind);
             draw.add(kind.name(), timing, window.clone(), |draw| draw.episode());
         }
         plan.faults.sort_by_key(|fault| fault.at);
+        if kinds.iter().any(|kind| DISK_ERRORS.contains(kind)) {
+            self.restart_after_last_fault(plan);
+        }
+    }
+
+    /// Shows what the disks really hold, and revives a server that has turned read-only.
+    fn restart_after_last_fault(&self, plan: &mut Plan) {
+        let Some(kind) = self.survived(CRASHES).pop() else { return };
+        let at = plan.faults.last().map_or(0, |fault| rhythm::micros(fault.at)) + 100_000;
+        let crash = Action::Crash { who: Selector::All, power: kind == PowerFailures };
+        let episode = Episode { begin: vec![crash], end: vec![Action::Restart(Selector::All)] };
+        episode.add_to(plan, at..at + 10_000);
     }
 }
 

@@ -1,5 +1,5 @@
 use super::*;
-use sim_model::plan::{Action, Fault};
+use sim_model::plan::Fault;
 use std::time::Duration;
 
 fn plans(profile: &FaultProfile, kind: FaultKind) -> Vec<Plan> {

@@ -319,12 +319,10 @@ impl PlanRunner {
     }
 
     fn set_disk_conditions(&mut self, who: &Selector, conditions: &DiskConditions) {
-        let setting = |it: settings::Setting| self.shared.spec.settings.get(it.name);
-        let must_keep_room = setting(settings::DISK_ROOM_LEFT).is_some()
-            && setting(settings::DISK_FAULTS_EXCUSE_EXITS) != Some(&1);
         let fails = conditions.write_error > 0
             || conditions.sync_error > 0
-            || conditions.capacity.is_some() && !must_keep_room;
+            || conditions.capacity.is_some()
+                && !self.shared.spec.settings.contains_key(settings::DISK_ROOM_LEFT.name);
         let nodes = self.resolve_and_log(who);
         let update = if fails { DiskFaults::fail } else { DiskFaults::heal };
         self.lab.with_ledger(|ledger| update(&mut ledger.disk_faults, nodes));

@@ -1,7 +1,7 @@
 //! Which servers may refuse to start, because the plan has corrupted their disks or made them fail.
 
 use labrpc::NodeId;
-use labrpc::sim::NodeSet;
+use labrpc::sim::{DiskAct, NodeSet, Observed, SimCommand};
 
 /// The disk faults of a run, and the servers that refused to start.
 #[derive(Default)]
@@ -14,6 +14,10 @@ pub struct DiskFaults {
     /// Disks that may have returned errors since their server last started.
     failed_since_boot: NodeSet,
     refused: NodeSet,
+    /// Disks that have a capacity now.
+    full: NodeSet,
+    /// See [`DiskFaults::may_have_noticed`].
+    noticed: NodeSet,
 }
 
 impl DiskFaults {
@@ -63,6 +67,30 @@ impl DiskFaults {
             self.failed_since_boot.minus(NodeSet::from(node).minus(self.failing));
     }
 
+    /// Follows the events that [`DiskFaults::may_have_noticed`] depends on.
+    pub fn observe(&mut self, seen: &Observed<'_>) {
+        match seen {
+            Observed::Booting { node, .. } => self.noticed.remove(*node),
+            Observed::Disk { node, act: DiskAct::Fail, .. } if self.failing.contains(*node) => {
+                self.noticed.insert(*node);
+            }
+            Observed::Executed { command: SimCommand::Disk { node, conditions } } => {
+                match conditions.capacity {
+                    Some(_) => self.full.insert(*node),
+                    None => self.full.remove(*node),
+                }
+            }
+            _ => {}
+        }
+        self.noticed = self.noticed.or(self.full);
+    }
+
+    /// Whether a fault has failed an operation of the server's current boot, or has filled its
+    /// disk. A program can learn of a full disk without writing to it.
+    pub fn may_have_noticed(&self, node: NodeId) -> bool {
+        self.noticed.contains(node)
+    }
+
     /// A server refuses to start. Returns whether a disk fault justifies that.
     pub fn record_refusal(&mut self, node: NodeId) -> bool {
         self.refused.insert(node);
@@ -94,6 +122,19 @@ mod tests {
         assert_eq!(faults.refused(), [NODE, NodeId(2)].into_iter().collect());
         faults.set_corrupted(NODE, false);
         assert!(!faults.record_refusal(NODE), "the corrupted files were replaced");
+    }
+
+    #[test]
+    fn a_server_notices_a_failing_disk_only_through_an_error_in_its_current_boot() {
+        let error = Observed::Disk { node: NODE, act: DiskAct::Fail, file: "log", bytes: 0 };
+        let mut faults = DiskFaults::default();
+        faults.observe(&error);
+        faults.fail(NODE.into());
+        assert!(!faults.may_have_noticed(NODE), "the earlier error was for a missing file");
+        faults.observe(&error);
+        assert!(faults.may_have_noticed(NODE));
+        faults.observe(&Observed::Booting { node: NODE, boot: 2 });
+        assert!(!faults.may_have_noticed(NODE));
     }
 
     #[test]

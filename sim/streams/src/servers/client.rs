@@ -150,7 +150,7 @@ impl ServerClient {
         key: &str,
         values: &mut std::ops::RangeFrom<u64>,
     ) -> Result<(), String> {
-        let recovery = self.load.recovery;
+        let recovery = self.load.time_to_recover();
         let start = self.env.now();
         loop {
             let mut result = Ok(());

@@ -36,8 +36,7 @@ pub struct ServerLoad {
     pub(super) checks: LoadChecks,
     pub(super) referee: Arc<dyn Referee>,
     pub(super) state: Mutex<LoadState>,
-    /// How long the last client retries an operation.
-    pub(super) recovery: Duration,
+    follows_linux: bool,
     plan: Arc<Plan>,
     loners: Loners,
 }
@@ -71,14 +70,9 @@ impl ServerLoad {
         if setting(ADDRESS_CHANGES.name) == 1 {
             network.change_addresses();
         }
-        let mut recovery = RECOVERY;
-        if setting(LINUX_TCP.name) == 1 || chances.reset > 0 {
+        let follows_linux = setting(LINUX_TCP.name) == 1 || chances.reset > 0;
+        if follows_linux {
             network.follow_linux();
-            // After a long outage, TCP itself may wait this long before it tries again.
-            let fault_times = plan.faults.iter().map(|it| it.at.0.saturating_sub(workload.start.0));
-            if fault_times.fold(workload.duration.0, Duration::max) > RECOVERY / 2 {
-                recovery += LONGEST_BACKOFF;
-            }
         }
         let start = Time::ZERO + workload.start.0;
         referee.add_checker(Box::new(NetworkWatcher {
@@ -88,7 +82,23 @@ impl ServerLoad {
             network: network.clone(),
             loners: Arc::clone(&loners),
         }));
-        Arc::new(ServerLoad { network, workload, checks, referee, state, recovery, plan, loners })
+        Arc::new(ServerLoad {
+            network,
+            workload,
+            checks,
+            referee,
+            state,
+            follows_linux,
+            plan,
+            loners,
+        })
+    }
+
+    /// How long the last client retries an operation, if it begins now.
+    pub(super) fn time_to_recover(&self) -> Duration {
+        // After a long outage, TCP itself may wait for a long time before it tries again.
+        let is_late = self.referee.now() > Time::ZERO + self.workload.start.0 + RECOVERY / 2;
+        if self.follows_linux && is_late { RECOVERY + LONGEST_BACKOFF } else { RECOVERY }
     }
 
     /// Without `Put` and `Append`, any method of the user may be the one that writes.

@@ -33,6 +33,8 @@ fn survived(load: &ServerWorkload) -> impl Iterator<Item = FaultKind> {
 
 fn draw_kinds(load: &ServerWorkload, scenario: &str, rng: &mut Rng) -> Vec<FaultKind> {
     let mut kinds = Vec::from_iter(survived(load).filter(|kind| match scenario {
+        // Partitions separate only servers.
+        SWARM if *kind == FaultKind::Partitions => load.nodes > 1,
         SWARM => !kind.breaks_disks(),
         DISK_SWARM => kind.breaks_disks(),
         _ => kind.name() == scenario,

@@ -3,6 +3,7 @@
 use super::backup::Backup;
 use super::log::LogFile;
 use super::primary::Primary;
+use sim_tokio::ServerFault::{AddressChanges, Corruption, LostDisks};
 use sim_tokio::net::{TcpListener, TcpStream};
 use sim_tokio::{ServiceNode, ServiceResult, TokioService};
 use std::io::{self, ErrorKind};
@@ -84,5 +85,5 @@ pub fn service() -> TokioService<String> {
         .append(async |host, key, value| ask(host, format!("append {key} {value}")).await.map(drop))
         .servers(2)
         .clients(4)
-        .does_not_survive(&[])
+        .also_survives(&[AddressChanges, Corruption, LostDisks])
 }

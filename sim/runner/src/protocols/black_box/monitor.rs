@@ -2,7 +2,6 @@
 
 use crate::monitor::{ProtocolMonitor, RunLedger};
 use crate::reports::ClientReport;
-use labrpc::settings::DISK_FAULTS_EXCUSE_EXITS;
 use labrpc::sim::{EventTime, NodeSet, Observed, Packet, SimCommand, View};
 use labrpc::{Event, NodeId};
 use sim_oracle::Violation;
@@ -30,11 +29,6 @@ impl BlackBoxMonitor {
     }
 }
 
-/// Whether the servers of a run may exit after a fault of their disks.
-pub(super) fn excuses_exits(ledger: &RunLedger) -> bool {
-    ledger.spec.settings.get(DISK_FAULTS_EXCUSE_EXITS.name) == Some(&1)
-}
-
 impl ProtocolMonitor for BlackBoxMonitor {
     fn ledger(&mut self) -> &mut RunLedger {
         &mut self.ledger
@@ -42,7 +36,11 @@ impl ProtocolMonitor for BlackBoxMonitor {
 
     fn busiest(&self, among: NodeSet) -> Option<NodeId> {
         let messages = || self.recent_messages.iter();
-        among.iter().max_by_key(|node| messages().filter(|ends| ends.contains(node)).count())
+        // Two servers always tie, so the latest sender wins.
+        let latest_sender = messages().next().map(|[from, _]| from);
+        among.iter().max_by_key(|node| {
+            (messages().filter(|ends| ends.contains(node)).count(), latest_sender == Some(node))
+        })
     }
 
     fn at_end(&mut self, stamp: EventTime, _: u64) -> Option<Violation> {
@@ -56,6 +54,7 @@ impl ProtocolMonitor for BlackBoxMonitor {
         _: &View<'_>,
         _: &mut Vec<SimCommand>,
     ) {
+        self.ledger.disk_faults.observe(seen);
         match (seen, ClientReport::of(seen)) {
             (_, Some(ClientReport::Invoked { process, call })) => {
                 self.ledger.history.invoked(stamp, *process, call);
@@ -70,9 +69,6 @@ impl ProtocolMonitor for BlackBoxMonitor {
                 }
             }
             (Observed::Delivered { packet }, _) => self.remember(packet),
-            (Observed::Booting { node, .. }, _) if excuses_exits(&self.ledger) => {
-                self.ledger.disk_faults.booting(*node);
-            }
             (Observed::Emitted { event: Event::Role { .. }, .. }, _) => {
                 self.ledger.waiters.wake_all()
             }

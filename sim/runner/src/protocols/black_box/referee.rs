@@ -1,10 +1,10 @@
 //! Passes the reports of a black box to the run.
 
-use super::monitor::excuses_exits;
 use crate::execution::{BootObserver, Shared};
 use crate::monitor::{Monitored, end_with_violation};
 use crate::reports::ClientReport;
 use history::{Call, Reply};
+use labrpc::settings::DISK_FAULTS_EXCUSE_EXITS;
 use labrpc::sim::{SimCommand, SimDuration, SimHandle};
 use labrpc::{Env, NodeId, Time};
 use sim_model::internal::CodeObserver;
@@ -82,8 +82,8 @@ impl Referee for RunReferee {
         let node = env.id();
         let is_damaged = self.lab.with_ledger(|ledger| ledger.ever_damaged.contains(&node));
         let is_excused = self.lab.with_ledger(|ledger| {
-            let has_failed = ledger.disk_faults.failed_since_boot().contains(node);
-            excuses_exits(ledger) && (has_failed || is_damaged)
+            ledger.spec.settings.get(DISK_FAULTS_EXCUSE_EXITS.name) == Some(&1)
+                && (is_damaged || ledger.disk_faults.may_have_noticed(node))
         });
         if is_excused && self.boot_of(node) == Some(env.boot().0) {
             let why = why.lines().next().unwrap_or_default();
