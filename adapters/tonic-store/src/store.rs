@@ -95,7 +95,9 @@ async fn extend(KeySuffix { key, value }: KeySuffix) -> io::Result<()> {
     draft.flush().await?;
     draft.sync_all().await?;
     fs::rename("draft", path(&key)).await?;
-    sync_directory().await
+    // Reads can see the new value now, so the server must stop if it cannot make it durable.
+    sync_directory().await.expect("cannot sync the directory");
+    Ok(())
 }
 
 async fn sync_directory() -> io::Result<()> {

@@ -11,6 +11,13 @@ fn the_store_is_linearizable_under_faults() {
 }
 
 #[test]
+fn no_read_returns_a_value_whose_directory_failed_to_sync() {
+    let suite = service().suite();
+    let plan = suite.plan(suite.scenario("failed-syncs").unwrap(), 10, None);
+    service().replay(&plan.to_json());
+}
+
+#[test]
 fn a_blind_retry_is_found_shrunk_and_shown() {
     let report = service().detect("blind-retry", 50);
     println!("{report}");
