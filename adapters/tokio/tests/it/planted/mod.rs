@@ -1,7 +1,7 @@
 //! A store that survives every kind of fault, and a planted bug for each fault to expose.
 //! `sim/go-servers/planted` has the same store in Go, and its `main.go` explains the design.
 //!
-//! `SHARDLAB_SEEDS=1000` hunts all bugs, and runs the correct store with that many seeds.
+//! `SHARDLAB_SEEDS=1000` runs the correct store with that many seeds.
 
 mod backup;
 mod log;
@@ -35,8 +35,6 @@ const BUGS: &[(&str, ServerFault)] = &[
     ("address-cached", AddressChanges),
     ("timeout-is-fatal", Partitions),
 ];
-/// How many bugs are hunted without `SHARDLAB_SEEDS`. Each takes a few seconds.
-const QUICK_BUGS: usize = 3;
 
 fn service() -> TokioService<String> {
     // Faults grow with the workload, and some have to outlast the store's timeouts.
@@ -74,9 +72,7 @@ fn the_correct_store_survives_every_kind_of_fault() {
 #[test]
 fn a_hunt_finds_each_planted_bug_within_100_seeds() {
     let suite = service().suite();
-    let is_thorough = std::env::var_os("SHARDLAB_SEEDS").is_some();
-    let bugs = if is_thorough { BUGS } else { &BUGS[..QUICK_BUGS] };
     let missed =
-        Vec::from_iter(bugs.iter().filter_map(|&(bug, kind)| hunt(&suite, bug, kind).err()));
+        Vec::from_iter(BUGS.iter().filter_map(|&(bug, kind)| hunt(&suite, bug, kind).err()));
     assert!(missed.is_empty(), "{}", missed.join("\n"));
 }
