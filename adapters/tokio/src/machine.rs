@@ -11,6 +11,7 @@ use std::pin::pin;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Wake, Waker, ready};
+// tidy: allow(pure): `wall_clock` returns the type that services already use.
 use std::time::{Duration, SystemTime};
 
 tokio::task_local! {

@@ -73,7 +73,7 @@ fn servers_that_nobody_reaches_or_that_exit_do_not_pass() {
     edit(home, "shardlab.toml", "\":8080\"", "\"localhost:8080\"");
     lab(home, run, 1, &["VIOLATED availability", "connection refused"]);
     edit(home, "shardlab.toml", "localhost:8080", "s1:8080");
-    lab(home, run, 1, &["S2 ended with exit code 1", "bind: address not available"]);
+    lab(home, run, 1, &["S2 ended with exit code 1", "bind: cannot assign requested address"]);
     edit(home, "shardlab.toml", "[server]", "[server]\nrestart_on_exit = true");
     lab(home, &format!("{run} --trace"), 1, &["VIOLATED availability", "RESTART in 1s"]);
 }

@@ -21,7 +21,7 @@ pub async fn lookup_host(host: impl ToString) -> io::Result<impl Iterator<Item =
     // tokio resolves a name on another thread, so other tasks run meanwhile.
     tokio::task::yield_now().await;
     let (_, address) = resolve(&machine, text).await?;
-    Ok(std::iter::once(SocketAddr::V4(address)))
+    Ok(std::iter::once(address.into()))
 }
 
 pub(super) async fn resolve(

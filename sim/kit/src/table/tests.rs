@@ -1,3 +1,5 @@
+//! Properties of the faults that the table draws.
+
 use super::*;
 use sim_model::plan::Fault;
 use std::time::Duration;

@@ -2,12 +2,12 @@
 
 use super::options::RunShape;
 use super::*;
-use crate::command::{options_of, parsed};
-use clap::ValueEnum;
+use clap::{Args, Command, FromArgMatches, ValueEnum};
 
 fn plans(scenario: &str, options: &str) -> impl Iterator<Item = Plan> {
     let words = options.split_whitespace().chain(["--rate=1"]);
-    let shape: RunShape = parsed(&options_of::<RunShape>().get_matches_from(words));
+    let command = RunShape::augment_args(Command::new("plan").no_binary_name(true));
+    let shape = RunShape::from_arg_matches(&command.get_matches_from(words)).unwrap();
     let scenario = NodeScenario::from_str(scenario, false).unwrap();
     (0..30).map(move |seed| scenario.plan(Workload::Echo, &shape, seed))
 }

@@ -1,7 +1,7 @@
 //! The server that copies the primary's log, and forwards the requests of its own clients.
 
+use super::lines::{PORT, StoreLines};
 use super::log::{LogFile, checksum};
-use super::store::{PORT, StoreLines};
 use sim_tokio::ServiceNode;
 use sim_tokio::net::{TcpStream, lookup_host};
 use std::io::{self, ErrorKind};

@@ -4,6 +4,7 @@
 //! `SHARDLAB_SEEDS=1000` runs the correct store with that many seeds.
 
 mod backup;
+mod lines;
 mod log;
 mod primary;
 mod store;

@@ -1,7 +1,7 @@
 //! The server that orders writes and answers reads.
 
+use super::lines::StoreLines;
 use super::log::{LogFile, checksum};
-use super::store::StoreLines;
 use sim_tokio::{ServiceNode, wall_clock};
 use std::io::{self, ErrorKind};
 use std::sync::Arc;

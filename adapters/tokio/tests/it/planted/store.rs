@@ -1,36 +1,15 @@
-//! The store's protocol, its client, and what both of its servers do.
+//! The store's client, and what both of its servers do.
 
 use super::backup::Backup;
+use super::lines::{PORT, StoreLines};
 use super::log::LogFile;
 use super::primary::Primary;
 use sim_tokio::ServerFault::{AddressChanges, Corruption, LostDisks};
 use sim_tokio::net::{TcpListener, TcpStream};
 use sim_tokio::{ServiceNode, ServiceResult, TokioService};
-use std::io::{self, ErrorKind};
+use std::io::ErrorKind;
 use std::sync::Arc;
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
-
-pub const PORT: u16 = 7000;
-
-/// Carries lines: a greeting from the server, one request, and its reply.
-pub struct StoreLines(pub BufReader<TcpStream>);
-
-impl StoreLines {
-    async fn send(&mut self, line: &str) -> io::Result<()> {
-        self.0.write_all(format!("{line}\n").as_bytes()).await
-    }
-
-    pub async fn receive(&mut self) -> io::Result<String> {
-        let mut line = String::new();
-        self.0.read_line(&mut line).await?;
-        if line.pop() == Some('\n') { Ok(line) } else { Err(ErrorKind::UnexpectedEof.into()) }
-    }
-
-    pub async fn ask(&mut self, line: &str) -> io::Result<String> {
-        self.send(line).await?;
-        self.receive().await
-    }
-}
+use tokio::io::BufReader;
 
 #[derive(Clone)]
 enum StoreRole {
