@@ -27,7 +27,7 @@ pub(super) struct FaultScript<'a> {
 }
 
 impl FaultScript<'_> {
-    pub fn write(mut self, scenario: NodeScenario) {
+    pub(super) fn write(mut self, scenario: NodeScenario) {
         let is_swarm = scenario == Swarm;
         let mut kinds = if is_swarm { self.swarm_kinds() } else { vec![scenario] };
         if kinds.contains(&Only(Lossy)) {

@@ -20,9 +20,20 @@ const SO_LINGER: (u32, u32) = (1, 13);
 const TCP_KEEPIDLE: (u32, u32) = (6, 4);
 const TCP_KEEPINTVL: (u32, u32) = (6, 5);
 const TCP_KEEPCNT: (u32, u32) = (6, 6);
-/// `SO_REUSEADDR`, `SO_SNDBUF`, `SO_RCVBUF`, `SO_REUSEPORT`, `TCP_NODELAY` and `TCP_USER_TIMEOUT`.
-/// They succeed without an effect, because common libraries give up if they fail.
-const IGNORED_OPTIONS: [(u32, u32); 6] = [(1, 2), (1, 7), (1, 8), (1, 15), (6, 1), (6, 18)];
+/// These succeed without an effect, because common libraries give up if they fail.
+const IGNORED_OPTIONS: &[(u32, u32)] = &[
+    (0, 1),  // IP_TOS
+    (1, 2),  // SO_REUSEADDR
+    (1, 7),  // SO_SNDBUF
+    (1, 8),  // SO_RCVBUF
+    (1, 15), // SO_REUSEPORT
+    (6, 1),  // TCP_NODELAY
+    (6, 9),  // TCP_DEFER_ACCEPT
+    (6, 12), // TCP_QUICKACK
+    (6, 18), // TCP_USER_TIMEOUT
+    (6, 23), // TCP_FASTOPEN
+    (6, 25), // TCP_NOTSENT_LOWAT
+];
 
 /// The options that a socket passes on to its future connections.
 type SocketOptions = BTreeMap<(u32, u32), u32>;

@@ -163,6 +163,11 @@ func probeProcess() {
 		return syscall.Setrlimit(syscall.RLIMIT_NOFILE, &limit)
 	})
 	try("other-limits", func() any { return syscall.Getrlimit(syscall.RLIMIT_CPU, &limit) })
+	try("no-core-files", func() any {
+		err := syscall.Setrlimit(syscall.RLIMIT_CORE, new(syscall.Rlimit))
+		check(syscall.Getrlimit(syscall.RLIMIT_CORE, &limit))
+		return all(err, limit.Max)
+	})
 	try("rusage", func() any { return syscall.Getrusage(syscall.RUSAGE_SELF, new(syscall.Rusage)) })
 	try("umask", func() any { return syscall.Umask(syscall.Umask(0o027)) })
 	try("pipe", func() any { return syscall.Pipe(make([]int, 2)) })

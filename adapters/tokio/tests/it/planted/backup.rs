@@ -18,13 +18,13 @@ const RETRY_AFTER: Duration = Duration::from_millis(100);
 const PROBE_EVERY: Duration = Duration::from_secs(1);
 const PROBES: u32 = 45;
 
-pub struct Backup {
+pub(super) struct Backup {
     node: ServiceNode,
     cached: OnceLock<Option<SocketAddr>>,
 }
 
 impl Backup {
-    pub fn start(node: ServiceNode, file: LogFile, records: Vec<String>) -> Arc<Backup> {
+    pub(super) fn start(node: ServiceNode, file: LogFile, records: Vec<String>) -> Arc<Backup> {
         let backup = Arc::new(Backup { node, cached: OnceLock::new() });
         tokio::spawn(backup.clone().keep_following(file, records));
         backup
@@ -84,7 +84,7 @@ impl Backup {
         }
     }
 
-    pub async fn execute(&self, request: &str) -> io::Result<String> {
+    pub(super) async fn execute(&self, request: &str) -> io::Result<String> {
         let reply = self.forward(request).await;
         let is_reset = reply.as_ref().is_err_and(|why| why.kind() == ErrorKind::ConnectionReset);
         if is_reset && self.node.has_bug("resend-after-reset") {

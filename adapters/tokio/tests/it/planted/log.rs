@@ -11,7 +11,7 @@ use tokio::time::{sleep, timeout};
 const SYNC_TIMEOUT: Duration = Duration::from_millis(1_100);
 
 /// FNV-1a.
-pub fn checksum(text: &str) -> String {
+pub(super) fn checksum(text: &str) -> String {
     let mix = |sum: u32, byte: u8| (sum ^ u32::from(byte)).wrapping_mul(0x0100_0193);
     format!("{:08x}", text.bytes().fold(0x811c_9dc5, mix))
 }
@@ -34,7 +34,7 @@ async fn sync_path(path: &str) -> io::Result<()> {
     File::open(path).await?.sync_all().await
 }
 
-pub struct LogFile {
+pub(super) struct LogFile {
     node: ServiceNode,
     file: File,
     count: usize,
@@ -43,7 +43,7 @@ pub struct LogFile {
 impl LogFile {
     /// Copies the records to a new file, because after a failed sync the cache can show data that
     /// will never reach the disk.
-    pub async fn open(node: ServiceNode) -> io::Result<(LogFile, Vec<String>)> {
+    pub(super) async fn open(node: ServiceNode) -> io::Result<(LogFile, Vec<String>)> {
         let marker = if node.has_bug("first-start-not-atomic") { "data" } else { "data/log" };
         let is_first_start = !fs::try_exists(marker).await?;
         let bytes = if is_first_start { Vec::new() } else { fs::read("data/log").await? };
@@ -60,7 +60,7 @@ impl LogFile {
     }
 
     /// Returns the new number of records. Any disk error stops the server.
-    pub async fn append(&mut self, record: &str) -> usize {
+    pub(super) async fn append(&mut self, record: &str) -> usize {
         if let Err(why) = write(&mut self.file, &encode(self.count, record)).await {
             let is_full = why.kind() == ErrorKind::StorageFull;
             let bug = if is_full { "full-disk-ignored" } else { "failed-write-ignored" };

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 use tokio::sync::{Mutex, watch};
 
-pub struct Primary {
+pub(super) struct Primary {
     node: ServiceNode,
     /// Locked during a write, so that the file and the records have the same order.
     file: Mutex<LogFile>,
@@ -19,13 +19,13 @@ pub struct Primary {
 }
 
 impl Primary {
-    pub fn new(node: ServiceNode, file: LogFile, records: Vec<String>) -> Arc<Primary> {
+    pub(super) fn new(node: ServiceNode, file: LogFile, records: Vec<String>) -> Arc<Primary> {
         let records = watch::Sender::new(records);
         let replicated = watch::Sender::new(None);
         Arc::new(Primary { node, file: Mutex::new(file), records, replicated })
     }
 
-    pub async fn execute(&self, peer: &mut StoreLines, request: &str) -> io::Result<String> {
+    pub(super) async fn execute(&self, peer: &mut StoreLines, request: &str) -> io::Result<String> {
         if let Some(position) = request.strip_prefix("follow ") {
             return self.feed(peer, position).await;
         }

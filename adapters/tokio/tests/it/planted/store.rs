@@ -57,7 +57,7 @@ async fn ask(host: String, request: String) -> ServiceResult<Option<String>> {
     Ok((!value.is_empty()).then(|| value.to_owned()))
 }
 
-pub fn service() -> TokioService<String> {
+pub(super) fn service() -> TokioService<String> {
     TokioService::new("planted", serve, async |hosts: Vec<String>| Ok(hosts[0].clone()))
         .get(|host, key| ask(host, format!("get {key}")))
         .put(async |host, key, value| ask(host, format!("put {key} {value}")).await.map(drop))
