@@ -1,6 +1,8 @@
 //! The probes, which are compiled once for tokio and once for the simulator. A probe must not
 //! depend on timing, on a name server or on the type of the host's file system.
 
+#![allow(clippy::nonsensical_open_options, reason = "a probe checks that they are refused")]
+
 use super::{fs, net};
 use crate::conformance::ProbeResults;
 use std::collections::BTreeSet;
