@@ -51,6 +51,9 @@ fn each_plan_replays_and_has_a_control_and_a_hunt_is_deterministic() {
     let (code, said) = lab(&format!("hunt --seeds 41..42 {known} {options}"));
     assert_eq!(code, Some(0), "{said}");
     assert!(said.contains("transition-swarm, seed 41): membership-change"), "{said}");
+    // A sole voter crashes between storing a commit index and reporting it, which is harmless.
+    let (code, said) = lab("replay transition-swarm --seed 370 --hang-after 900");
+    assert_eq!(code, Some(0), "{said}");
 }
 
 #[test]

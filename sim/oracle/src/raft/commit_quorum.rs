@@ -70,6 +70,14 @@ fn committed(known: &GhostState, node: NodeId, index: Index) -> CheckResult {
         // Without such a report, the entry must at least be durable on a majority.
         return if index > known.commit_index() {
             let copies = known.durable_copies(index, item.term, item.hash);
+            // A sole voter can store its commit index with the entry, and crash before it reports
+            // the commit. After the restart, it uses older members until it has applied its log.
+            let has_committed_alone = known.dialect.has(Difference::MembersWhenApplied)
+                && known.quorums().voters() == node.into()
+                && copies.contains(node);
+            if has_committed_alone {
+                return Ok(());
+            }
             majority(known, node, "commits", index, copies)
         } else {
             Ok(())
