@@ -10,7 +10,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, OwnedMutexGuard};
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
@@ -19,8 +19,9 @@ const FORWARD_TIMEOUT: Duration = Duration::from_millis(300);
 pub struct FileStore {
     index: usize,
     servers: Vec<StoreClient<Channel>>,
-    /// Held until a write is durable, so that no read sees the write earlier.
-    files: Arc<Mutex<()>>,
+    /// Held until a write is durable, so that no read sees the write earlier. It guards
+    /// whether a write has failed.
+    files: Arc<Mutex<bool>>,
     /// Only the planted bug needs this field.
     retries: bool,
 }
@@ -37,6 +38,12 @@ impl FileStore {
         Ok(FileStore { index, servers, files: Arc::default(), retries })
     }
 
+    /// A failed write can be visible without being durable, so the store then needs a restart.
+    async fn lock_files(&self) -> io::Result<OwnedMutexGuard<bool>> {
+        let has_failed = self.files.clone().lock_owned().await;
+        if *has_failed { Err(io::Error::other("the disk has failed")) } else { Ok(has_failed) }
+    }
+
     /// `None` if this server owns the key.
     fn owner(&self, key: &str) -> Option<StoreClient<Channel>> {
         let index = key.bytes().map(usize::from).sum::<usize>() % self.servers.len();
@@ -51,7 +58,7 @@ impl Store for FileStore {
         if let Some(mut owner) = self.owner(&query.key) {
             return in_time(owner.get(query)).await;
         }
-        let _files = self.files.lock().await;
+        let _files = self.lock_files().await?;
         Ok(Response::new(KeyContent { value: read(&query.key).await? }))
     }
 
@@ -64,9 +71,10 @@ impl Store for FileStore {
                 result => result,
             };
         }
-        let files = self.files.clone().lock_owned().await;
+        let mut has_failed = self.lock_files().await?;
         // tonic drops a handler whose client has gone. A task of its own finishes the write.
-        let write = tokio::spawn(async move { extend(suffix).await.map(|()| drop(files)) });
+        let write =
+            tokio::spawn(async move { extend(suffix).await.inspect_err(|_| *has_failed = true) });
         write.await.map_err(io::Error::from)??;
         Ok(Response::new(SuffixStored {}))
     }
@@ -95,9 +103,7 @@ async fn extend(KeySuffix { key, value }: KeySuffix) -> io::Result<()> {
     draft.flush().await?;
     draft.sync_all().await?;
     fs::rename("draft", path(&key)).await?;
-    // Reads can see the new value now, so the server must stop if it cannot make it durable.
-    sync_directory().await.expect("cannot sync the directory");
-    Ok(())
+    sync_directory().await
 }
 
 async fn sync_directory() -> io::Result<()> {
