@@ -140,7 +140,7 @@ impl StreamHost {
     /// it is unspecified, and the port if it is 0.
     ///
     /// # Errors
-    /// Also if the local address is in use, or belongs to another node.
+    /// Fails as `connect` does, and also if the local address is in use or belongs to another node.
     pub fn connect_from(
         &self,
         from: SocketAddrV4,

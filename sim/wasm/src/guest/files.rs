@@ -219,7 +219,7 @@ impl GuestFiles {
         Ok(())
     }
 
-    /// Makes `room` exact, unless it already covers this growth.
+    /// Counts the free space again if the last estimate is too small for this growth.
     fn recount_room(&mut self, growth: u64) -> WasiResult {
         if growth > self.room {
             self.room = self.capacity.saturating_sub(self.used_bytes()?);
