@@ -239,9 +239,23 @@ pub(crate) fn clock_drift(draw: &mut FaultDraw<'_>) -> Episode {
 // --- disks
 
 pub(crate) fn stall(draw: &mut FaultDraw<'_>) -> Episode {
+    let may_lose_power = draw.profile.survives.contains(&FaultKind::PowerFailures);
+    if draw.is_program() && may_lose_power && draw.rng.chance(400_000) {
+        return stall_until_reset(draw);
+    }
     let longest = if draw.is_program() && draw.rng.chance(100_000) { 30_000 } else { 3_000 };
     let span = SimDuration::millis(draw.rng.in_range(50..=longest));
     Episode::instant(Action::StallDisk { who: draw.victim(), span })
+}
+
+/// Someone resets a machine whose disk hangs, so the writes that were waiting never arrive.
+fn stall_until_reset(draw: &mut FaultDraw<'_>) -> Episode {
+    let who = draw.any_server();
+    let span = SimDuration::millis(draw.rng.in_range(2_000..=5_000));
+    Episode {
+        begin: vec![Action::StallDisk { who: who.clone(), span }],
+        end: vec![Action::Crash { who, power: true }, RESTART],
+    }
 }
 
 pub(crate) fn slow_disk(draw: &mut FaultDraw<'_>) -> Episode {

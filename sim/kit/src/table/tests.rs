@@ -63,6 +63,22 @@ fn partitions_last_from_milliseconds_to_beyond_the_timeouts_of_tcp() {
 }
 
 #[test]
+fn some_servers_lose_power_after_their_disk_has_hung_for_seconds() {
+    let strikes_during = |stall: &Fault, crash: &Fault| match (&stall.action, &crash.action) {
+        (Action::StallDisk { who, span }, Action::Crash { who: victim, power: true }) => {
+            let hung = stall.at.0 + Duration::from_secs(1)..stall.at.0 + span.0;
+            who == victim && hung.contains(&crash.at.0)
+        }
+        _ => false,
+    };
+    let has_one = |plan: &&Plan| {
+        plan.faults.iter().any(|stall| plan.faults.iter().any(|it| strikes_during(stall, it)))
+    };
+    let count = plans(&program_except(&[]), HungDisks).iter().filter(has_one).count();
+    assert!(count >= 30, "only {count} of 100 plans");
+}
+
+#[test]
 fn a_lab_draws_each_row_that_it_survives() {
     let profile = FaultProfile::all_except(SystemShape::Ring, &[Clocks]);
     let mut sampled = String::new();
