@@ -20,7 +20,8 @@ use labrpc::persister::{Persister, read_records};
 use labrpc::settings;
 use labrpc::{Direction, Env, Kind, NodeId, Time};
 use sim_model::internal::{
-    OperatedRing, ProcedureFailure, RingCall, RingClaim, RingInspector, RingResult, escaped,
+    OperatedRing, ProcedureFailure, RingCall, RingClaim, RingInspector, RingResult, RingSpaceProbe,
+    escaped,
 };
 use sim_model::system::ring::{
     KeyState, LWW_PREFIX, MemberState, RingClient, RingKnobs, RingProbe, RingQuorums, RingSetup,
@@ -97,7 +98,7 @@ impl OperatedRing for ShardlabRing {
         env: Env,
         setup: RingSetup,
         on_emptied: Box<dyn Fn() + Send + Sync>,
-    ) -> BoxFuture<'static, Result<RingInspector, String>> {
+    ) -> BoxFuture<'static, Result<(RingInspector, RingSpaceProbe), String>> {
         let RingSetup { servers, knobs, bug, observer } = setup;
         let bug = Bug::ALL.iter().copied().find(|known| Some(known.name()) == bug.as_deref());
         let config = RingConfig { bug, ..config(env.id(), &knobs, servers) };
@@ -121,7 +122,9 @@ impl OperatedRing for ShardlabRing {
                     server.scrub(u64::MAX, |_| {}).await;
                 });
             }
-            Ok(Arc::new(move || server.inspect(claims::snapshot)) as RingInspector)
+            let inspected = server.clone();
+            let inspector: RingInspector = Arc::new(move || inspected.inspect(claims::snapshot));
+            Ok((inspector, Arc::new(move || server.room_for_data()) as RingSpaceProbe))
         })
     }
 
@@ -141,7 +144,7 @@ impl RingSystem for ShardlabRing {
 
     fn boot(&self, env: Env, setup: RingSetup) -> BoxFuture<'static, Result<RingProbe, String>> {
         let booted = self.boot_inspected(env, setup, Box::new(|| {}));
-        Box::pin(async { booted.await.map(|it| Arc::new(move || it().state) as RingProbe) })
+        Box::pin(async { booted.await.map(|(it, _)| Arc::new(move || it().state) as RingProbe) })
     }
 
     fn operated(&self) -> Option<&dyn OperatedRing> {

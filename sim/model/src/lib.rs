@@ -38,7 +38,7 @@ pub mod internal {
     };
     pub use crate::system::operated_ring::{
         CopyRequest, OperatedRing, RingCall, RingClaim, RingInspector, RingListing, RingResult,
-        RingRow, RingRows, RingSnapshot, RingVector,
+        RingRow, RingRows, RingSnapshot, RingSpaceProbe, RingVector,
     };
     pub use crate::system::operations::{MachineChange, Machines, ProcedureFailure};
     pub use crate::system::user_program::UserProgram;

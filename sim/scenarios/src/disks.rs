@@ -3,8 +3,9 @@
 //! Meanwhile servers crash and fall behind. Then all restart, and a steady client reads, deletes
 //! most keys and writes again. At last it deletes everything, and the files must shrink.
 
+mod ring;
+
 use crate::kv::{get, put};
-use crate::ring::story::ring_plan;
 use crate::shard::two_groups::{AssignSteps, G2, G3, READER, WRITER, key_of, two_groups};
 use labrpc::sim::{DiskConditions, SimDuration};
 use labrpc::{Rng, settings};
@@ -15,7 +16,6 @@ use sim_kit::dsl::idle_client;
 use sim_kit::small_limits::size_between;
 use sim_model::internal::{ClusterProcedure, Operator, OperatorCommand, Procedure};
 use sim_model::plan::{Action, Condition, Engines, KvOp, OnTimeout, Plan, Selector, Step};
-use sim_model::system::ring::{RingKnobs, RingQuorums};
 
 const ABOUT: &str =
     "Clients and other programs fill the disks; no server stops, and deletes make room again.";
@@ -25,7 +25,7 @@ pub const OF_KV: &[Scenario] = &[Scenario::swarm("kv-disk-swarm", ABOUT, kv_swar
 /// For such a sharded store.
 pub const OF_SHARDS: &[Scenario] = &[Scenario::swarm("shard-disk-swarm", ABOUT, shard_swarm)];
 /// For such a ring.
-pub const OF_RING: &[Scenario] = &[Scenario::swarm("ring-disk-swarm", ABOUT, ring_swarm)];
+pub const OF_RING: &[Scenario] = &[Scenario::swarm("ring-disk-swarm", ABOUT, ring::swarm)];
 
 /// In bytes. The margin and the largest value are in the same ratio as on a real node.
 const MARGIN: u64 = 16 << 10;
@@ -42,7 +42,7 @@ struct Filling {
     capacity: u64,
     keys: Vec<String>,
     /// The operations that each client has been given so far.
-    invoked: [u32; 4],
+    invoked: [u32; *ring::BURST_CLIENTS.end() as usize + 1],
     /// A client of a ring deletes only what it has read.
     reads_before_deletes: bool,
 }
@@ -100,24 +100,6 @@ fn shard_swarm(builder: &mut PlanBuilder) -> Plan {
     plan
 }
 
-fn ring_swarm(builder: &mut PlanBuilder) -> Plan {
-    let rewrite_bytes = *builder.rng.pick(&[1_000, 8_000, 64 << 10]);
-    // A delete adds data to full replicas if its read has missed a value that stays as a sibling.
-    let quorums = RingQuorums { r: 3, w: 2, sloppy: false };
-    let mut plan =
-        ring_plan(builder, 3, RingKnobs { rewrite_bytes, quorums, ..RingKnobs::default() });
-    plan.clients = vec![idle_client(Selector::All); 3];
-    plan.sleep_millis(1_000);
-    let mut filling = Filling::new(builder, &mut plan, Selector::All);
-    if filling.rng.chance(400_000) {
-        filling.churn(&mut plan);
-    }
-    filling.fill(&mut plan, "");
-    filling.make_room(&mut plan);
-    filling.empty(&mut plan);
-    plan
-}
-
 impl Filling {
     fn new(builder: &mut PlanBuilder, plan: &mut Plan, servers: Selector) -> Filling {
         // A lost disk would stop its server for another reason.
@@ -156,7 +138,7 @@ impl Filling {
             servers,
             capacity,
             keys: Vec::new(),
-            invoked: [0; 4],
+            invoked: Default::default(),
             reads_before_deletes: builder.ring.is_some(),
         }
     }

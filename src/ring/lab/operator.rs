@@ -160,9 +160,8 @@ impl RingSite for SimulatedSite {
         self.0.knobs.zone_of(node)
     }
 
-    /// No plan with these procedures limits the disks.
-    async fn rooms(&self, _: Vec<NodeId>) -> BTreeMap<NodeId, u64> {
-        BTreeMap::new()
+    async fn rooms(&self, nodes: Vec<NodeId>) -> BTreeMap<NodeId, u64> {
+        nodes.into_iter().filter_map(|node| Some((node, (self.0.space_of)(node)?))).collect()
     }
 
     fn has_files(&self, node: NodeId) -> bool {

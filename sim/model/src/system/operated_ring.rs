@@ -20,7 +20,7 @@ pub trait OperatedRing: Send + Sync {
         env: Env,
         setup: RingSetup,
         on_emptied: Box<dyn Fn() + Send + Sync>,
-    ) -> BoxFuture<'static, Result<RingInspector, String>>;
+    ) -> BoxFuture<'static, Result<(RingInspector, RingSpaceProbe), String>>;
 
     /// Decodes what a one-way message says about durable state.
     fn claims(&self, kind: Kind, body: &[u8]) -> Vec<RingClaim>;
@@ -31,6 +31,9 @@ pub trait OperatedRing: Send + Sync {
 
 /// Returns the state of a running server.
 pub type RingInspector = Arc<dyn Fn() -> RingSnapshot + Send + Sync>;
+
+/// Returns the bytes of new data that a running server reports it can take, if its disk has a size.
+pub type RingSpaceProbe = Arc<dyn Fn() -> Option<u64> + Send + Sync>;
 
 /// For each author, by its node and epoch: how many of its writes an object has seen.
 pub type RingVector = BTreeMap<(NodeId, u64), u64>;
@@ -102,6 +105,8 @@ pub struct RingCall {
     pub servers: u32,
     /// Their processes and disks.
     pub machines: Arc<dyn Machines>,
+    /// Asks a server how many bytes of new data it can take.
+    pub space_of: Box<dyn Fn(NodeId) -> Option<u64> + Send + Sync>,
     /// The members according to the ring's file, which all operators share.
     pub listed: Arc<Mutex<BTreeSet<NodeId>>>,
     /// The file of the latest backup.

@@ -11,7 +11,8 @@ use crate::execution::{Cause, ClientNode, PlanRunner, Stop};
 use crate::monitor::{Monitored, ProtocolMonitor};
 use futures::future::BoxFuture;
 use labrpc::sim::SimCommand;
-use labrpc::{Env, NodeId};
+use labrpc::{Env, NodeId, settings};
+use sim_model::internal::escaped;
 use sim_model::plan::KvOp;
 use sim_oracle::ring::{RingStates, find_divergence, find_misplaced_key};
 use std::sync::Arc;
@@ -23,6 +24,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 impl PlanRunner {
     pub(super) async fn final_phase_of_ring(&mut self, ring: Arc<RingRun>) -> Result<(), Stop> {
+        // A plan with a steady client has ended all its faults, but its disks are still full.
+        if self.shared.spec.settings.contains_key(settings::STEADY_CLIENT.name) {
+            self.expect_no_surplus_copy(&ring).await?;
+        }
         self.shared.stop_clients();
         self.lab.note(None, "PHASE converge: all faults end, all clients stop");
         self.remove_rules();
@@ -42,6 +47,21 @@ impl PlanRunner {
             self.violate_for("availability", detail, Cause::unserved_client())?;
         }
         Ok(())
+    }
+
+    /// A move relieves full servers only if they can drop keys while the homes are still full.
+    async fn expect_no_surplus_copy(&mut self, ring: &RingRun) -> Result<(), Stop> {
+        let timeout = self.plan.final_phase.within;
+        let deadline = self.lab.now() + timeout.0;
+        loop {
+            let state = |node| Some((node, ring.probes.get(&self.lab, node)?()));
+            let states: RingStates = self.all().iter().filter_map(state).collect();
+            let Some(copy) = find_surplus_copy(&states) else { return Ok(()) };
+            if self.lab.now() >= deadline {
+                return self.violate("room-kept", format!("after {timeout}, {copy}"));
+            }
+            self.lab.sleep(POLL_INTERVAL).await;
+        }
     }
 
     /// The states of all servers if they have converged, or else the reason why they have not.
@@ -83,6 +103,17 @@ impl PlanRunner {
         });
         if is_violated { Err(Stop::Violated) } else { Ok(()) }
     }
+}
+
+/// Describes an object that all its homes have, and another server too.
+fn find_surplus_copy(states: &RingStates) -> Option<String> {
+    states.iter().find_map(|(node, state)| {
+        let (key, _) = state.keys.iter().find(|(key, copy)| {
+            let has_it = |home| states.get(home).and_then(|it| it.keys.get(*key)) == Some(copy);
+            !copy.homes.contains(node) && copy.homes.iter().all(has_it)
+        })?;
+        Some(format!("{node} still stores `{}`, although all its homes have it", escaped(key)))
+    })
 }
 
 /// Writes and reads a key, as a new client.

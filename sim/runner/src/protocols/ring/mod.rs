@@ -16,7 +16,9 @@ use futures::future::{BoxFuture, LocalBoxFuture};
 use labrpc::sim::{SimCommand, SimHandle};
 use labrpc::{Env, NodeId};
 use monitor::RingMonitor;
-use sim_model::internal::{OperatorCommand, ProcedureFailure, RingInspector, RingListing};
+use sim_model::internal::{
+    OperatorCommand, ProcedureFailure, RingInspector, RingListing, RingSpaceProbe,
+};
 use sim_model::plan::Client;
 use sim_model::system::ring::{RingProbe, RingSetup, RingSystem};
 use sim_oracle::internal::RingFact;
@@ -44,6 +46,7 @@ impl Protocol for RingProtocol {
             shared,
             probes: Started::new(plan.server_count()),
             inspectors: Started::new(plan.server_count()),
+            space_probes: Started::new(plan.server_count()),
             running_operations: AtomicU32::new(0),
             listed: Arc::new(Mutex::new(members.collect())),
             backup: Mutex::default(),
@@ -57,6 +60,7 @@ struct RingRun {
     shared: Arc<Shared>,
     probes: Started<RingProbe>,
     inspectors: Started<RingInspector>,
+    space_probes: Started<RingSpaceProbe>,
     running_operations: AtomicU32,
     /// The members in the file of the operators, and their latest backup with its keys.
     listed: Arc<Mutex<BTreeSet<NodeId>>>,
@@ -91,9 +95,11 @@ impl RingRun {
         };
         let (run, node) = (self.clone(), env.clone());
         let on_emptied = move || run.tell_oracle_from(&node, RingFact::Emptied(node.id()));
-        let inspector = ring.boot_inspected(env.clone(), setup, Box::new(on_emptied)).await?;
+        let (inspector, space) =
+            ring.boot_inspected(env.clone(), setup, Box::new(on_emptied)).await?;
         self.tell_oracle_from(env, RingFact::Recovered(env.id(), inspector()));
         self.inspectors.register(env, inspector.clone());
+        self.space_probes.register(env, space);
         Ok(Arc::new(move || inspector().state))
     }
 }

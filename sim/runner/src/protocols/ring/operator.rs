@@ -26,6 +26,7 @@ impl RingRun {
             servers: self.snapshots(),
         };
         self.tell_oracle(began);
+        let run = self.clone();
         let call = RingCall {
             env: node.env.clone(),
             procedure,
@@ -33,6 +34,7 @@ impl RingRun {
             knobs: plan.knobs.ring.clone(),
             servers: plan.servers,
             machines: Arc::new(node),
+            space_of: Box::new(move |server| run.space_probes.get(&run.lab, server)?()),
             listed: self.listed.clone(),
             backup,
         };
