@@ -22,6 +22,13 @@ named_bugs! {
         difficulty: (Medium, because "not even a small command may fit"),
         rule: "this program: a full store serves reads and deletes",
     }
+    /// A ring node writes the records that it has accepted, even if their space has been taken.
+    LOG_WRITE_IGNORES_FREE_SPACE = "log-write-ignores-free-space" {
+        suite: "ring",
+        layer: Ring,
+        difficulty: (Medium, because "another program must fill the disk during a write"),
+        rule: "this program: a full store serves reads and deletes",
+    }
     /// The disk engine gives up if it cannot read one copy of its header.
     UNREADABLE_HEADER_IS_FATAL = "unreadable-header-is-fatal" {
         suite: "kvraft",

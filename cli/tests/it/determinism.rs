@@ -94,6 +94,7 @@ const KEPT: &[(&str, Proof)] = &[
     ("leader-of-a-left-group-is-unlisted", Proof::Order("members: S5 S6 S8", "deleted")),
     ("scan-follows-a-failed-mget", Proof::Order("PAUSED", "returns: unknown outcome")),
     ("progress-without-an-answer", Proof::Bug("progress-without-answer", "watch-timely")),
+    ("disk-fills-during-a-log-write", Proof::Bug("log-write-ignores-free-space", "room-kept")),
     ("old-copy-after-rejoin", Proof::Bug("rejoin-keeps-stamp", "no-resurrection")),
     ("removal-drops-last-copies", Proof::Bug("removal-drops-last-copies", "procedure-outcome")),
     ("replacements-overlap", Proof::Bug("replace-before-peers-equal", "procedure-outcome")),

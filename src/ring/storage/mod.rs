@@ -4,7 +4,7 @@
 //! The node takes a batch together with a write to its log, and commits it in the background when
 //! that write is durable. So a checkpoint is never ahead of the log, and replaying the whole log on
 //! it gives the right state. After the commit, a log with only the later records replaces the old
-//! one.
+//! one. If the disk has no space for the new log, the old one stays until the next checkpoint.
 
 mod boot;
 mod log;
@@ -25,6 +25,7 @@ use futures::future::BoxFuture;
 use labrpc::persister::Persister;
 use labrpc::{DiskError, Env, Sleep};
 use log::RingLogRecord;
+use room::LogSpace;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -182,14 +183,15 @@ impl RingStorage {
             records.iter().for_each(|record| encoded.push(record));
         };
         let mut encoded = EncodedRecords::default();
-        let mut replaces = false;
+        // If the write replaces the log: how many of its records the old log has too.
+        let mut repeated = None;
         match self.phase {
             CheckpointPhase::Committing(_)
                 if bug!(node.tuning, operations::RECORDS_LOST_AT_CHECKPOINT) => {}
             CheckpointPhase::Committing(_) => encode_into(&mut self.later),
             CheckpointPhase::Committed => {
                 encoded = std::mem::take(&mut self.later);
-                replaces = true;
+                repeated = Some(encoded.1.len());
                 encoded.push(&RingLogRecord::Checkpoint(self.latest.last().index));
                 self.phase = CheckpointPhase::Recording;
             }
@@ -204,11 +206,16 @@ impl RingStorage {
             self.phase = CheckpointPhase::Taken(node.store.take_batch(label));
             self.is_requested = false;
         }
+        let space = LogSpace::new(&self.env, &self.checkpoints.room);
         self.writing = Some(Box::pin(async move {
-            match replaces {
-                true => log.rewrite(encoded.iter()).await.map(|()| log),
-                false => log.append_and_sync(encoded.iter()).await.map(|()| log),
+            if repeated.is_some() && space.fits(encoded.iter()) {
+                return log.rewrite(encoded.iter()).await.map(|()| log);
             }
+            let new = encoded.iter().skip(repeated.unwrap_or(0));
+            while !space.fits(new.clone()) {
+                space.env.sleep(ROOM_CHECK_PAUSE).await;
+            }
+            log.append_and_sync(new).await.map(|()| log)
         }));
     }
 

@@ -4,13 +4,17 @@
 //! has no room drops the copy, as the network might. So replicas keep a smaller reserve than
 //! coordinators: among equal disks, writes are refused before their outcome becomes unknown.
 
+use crate::bugs::bug;
 use crate::ring::RingNode;
 use crate::ring::message::{Envelope, RingMessage, RingReply, RingRequest};
 use crate::ring::packet::{ClerkAnswer, ClerkRequest};
 use crate::ring::proxy::Requester;
 use crate::ring::{Object, RingError, WriteRequest};
 use crate::rsm::storage::{Room, cost, data_bytes};
-use labrpc::NodeId;
+use labrpc::{Env, NodeId};
+
+/// The log adds at most this many bytes to a record.
+const FRAME_BYTES: u64 = 40;
 
 /// What a node does with a write.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -28,6 +32,28 @@ fn coordinator_reserve(room: &Room) -> u64 {
 
 pub(in crate::ring) fn room_for_data(room: &Room) -> Option<u64> {
     Some(data_bytes(room.report()?.saturating_sub(coordinator_reserve(room))))
+}
+
+/// Looks at the disk right before a write to the log. The node had space for each record when it
+/// accepted it, but another program may have taken that space since.
+pub(super) struct LogSpace {
+    pub(super) env: Env,
+    room: Room,
+}
+
+impl LogSpace {
+    pub(super) fn new(env: &Env, room: &Room) -> LogSpace {
+        LogSpace { env: env.clone(), room: room.clone() }
+    }
+
+    /// A large write must leave some space for the small ones, which are not checked.
+    pub(super) fn fits<'a>(&self, records: impl Iterator<Item = &'a [u8]>) -> bool {
+        let bytes: u64 = records.map(|record| record.len() as u64 + FRAME_BYTES).sum();
+        let needed = bytes + self.room.margin / 8;
+        bytes <= self.room.step()
+            || self.env.blocking_disk().free_bytes().is_none_or(|free| free >= needed)
+            || bug!(self.env.tuning(), room::LOG_WRITE_IGNORES_FREE_SPACE)
+    }
 }
 
 /// Judges the inputs of one batch.
