@@ -29,6 +29,20 @@ named_bugs! {
         difficulty: (Medium, because "another program must fill the disk during a write"),
         rule: "this program: a full store serves reads and deletes",
     }
+    /// A move in a ring ends only when all hints are delivered, even those for full nodes.
+    MOVE_WAITS_FOR_HINTS = "move-waits-for-hints" {
+        suite: "ring",
+        layer: Ring,
+        difficulty: (Medium, because "a hint must wait for a full node during a join"),
+        rule: "this program: a join relieves the full nodes of a ring",
+    }
+    /// A full ring node does not confirm an object that it already has.
+    FULL_NODE_DROPS_KNOWN_COPY = "full-node-drops-known-copy" {
+        suite: "ring",
+        layer: Ring,
+        difficulty: (Medium, because "a move must take a key from a node while a home is full"),
+        rule: "this program: a join relieves the full nodes of a ring",
+    }
     /// The disk engine gives up if it cannot read one copy of its header.
     UNREADABLE_HEADER_IS_FATAL = "unreadable-header-is-fatal" {
         suite: "kvraft",

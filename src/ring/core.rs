@@ -361,7 +361,8 @@ impl RingNode {
             // Handoff and anti-entropy repeat in the next round.
             Outdated { .. } => {}
             HandedOff { key, digest } => self.on_handed_off(from, &key, digest),
-            Drain if self.handoffs.is_done() => self.send_when_durable(from, Drained),
+            HandoffRefused { key } => self.on_handoff_refused(&key),
+            Drain if self.is_drained() => self.send_when_durable(from, Drained),
             Drain => {}
             Drained => _ = self.drained.insert(from),
             Compare(ranges) => self.on_compare(from, ranges),

@@ -65,10 +65,6 @@ impl HandoffWindow {
         self.search.is_none() && !self.lacks_hints && !self.lacks_copies
     }
 
-    pub fn is_done(&self) -> bool {
-        self.has_all() && self.waiting.is_empty()
-    }
-
     /// Returns whether further objects can follow now, without waiting for the next round.
     pub fn count_confirmation(&mut self) -> bool {
         self.confirmed += 1;
@@ -166,6 +162,29 @@ impl RingNode {
             self.handoffs.remove(&key);
             self.handoffs.postpone(self.view.homes(&key).contains(self.config.me));
         }
+    }
+
+    /// Nor must hints for full homes, because only the objects behind them can free up space.
+    pub(super) fn on_handoff_refused(&mut self, key: &Bytes) {
+        let blocks_search =
+            self.handoffs.search.is_some() && self.handoffs.waiting.contains_key(key);
+        if blocks_search && !self.view.homes(key).contains(self.config.me) {
+            self.handoffs.remove(key);
+            self.handoffs.postpone(false);
+        }
+    }
+
+    /// Whether this node has done its part of the current move: see `hints`.
+    pub(super) fn is_drained(&self) -> bool {
+        let window = &self.handoffs;
+        let is_removal = self.view.active_mover().is_some_and(|it| self.view.is_removed(it));
+        if is_removal || bug!(self.tuning, room::MOVE_WAITS_FOR_HINTS) {
+            return window.has_all() && window.waiting.is_empty();
+        }
+        let is_copy = |key: &Bytes| self.view.homes(key).contains(self.config.me);
+        !window.lacks_copies
+            && !window.search.is_some_and(|search| search.finds_copies)
+            && !window.waiting.keys().any(is_copy)
     }
 
     /// The keys that this node still has to hand off: about that many, if the window lacks some.

@@ -6,6 +6,9 @@
 //!
 //! For a move, each member sends its objects to the homes that the move adds. When all members have
 //! done so, each write is on as many new homes as old ones, and the mover ends the move.
+//!
+//! A move does not wait for hints: no strict quorum counts them, and their homes may be full until
+//! the move has ended. Only a removal waits, because a hint may then be the last copy of a write.
 
 use super::bugs::bug;
 use super::core::{RingEvent, RingNode};

@@ -239,6 +239,12 @@ pub(super) enum RingMessage {
         id: u64,
     },
     Reap(Vec<(Bytes, u64)>),
+
+    /// The receiver of a handoff is out of disk space. Earlier releases drop this message, and just
+    /// keep the key in their window.
+    HandoffRefused {
+        key: Bytes,
+    },
 }
 
 impl Envelope {
@@ -264,7 +270,9 @@ impl Envelope {
             Store { reason: StoreReason::Handoff, .. } => kind::HANDOFF,
             Stored { .. } => kind::REPLICATE_ACK,
             Outdated { .. } => kind::OUTDATED,
-            HandedOff { .. } | Keys(KeyRange::CONFIRMATION, _) => kind::HANDOFF_ACK,
+            HandedOff { .. } | HandoffRefused { .. } | Keys(KeyRange::CONFIRMATION, _) => {
+                kind::HANDOFF_ACK
+            }
             Drain | Drained => kind::MOVE,
             Store { reason: StoreReason::AntiEntropy, .. } | Compare(_) | Keys(..) | Fetch(_) => {
                 kind::ANTI_ENTROPY

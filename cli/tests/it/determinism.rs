@@ -95,6 +95,8 @@ const KEPT: &[(&str, Proof)] = &[
     ("scan-follows-a-failed-mget", Proof::Order("PAUSED", "returns: unknown outcome")),
     ("progress-without-an-answer", Proof::Bug("progress-without-answer", "watch-timely")),
     ("disk-fills-during-a-log-write", Proof::Bug("log-write-ignores-free-space", "room-kept")),
+    ("join-waits-for-full-nodes", Proof::Bug("move-waits-for-hints", "availability")),
+    ("full-home-does-not-confirm-its-copy", Proof::Bug("full-node-drops-known-copy", "room-kept")),
     ("old-copy-after-rejoin", Proof::Bug("rejoin-keeps-stamp", "no-resurrection")),
     ("removal-drops-last-copies", Proof::Bug("removal-drops-last-copies", "procedure-outcome")),
     ("replacements-overlap", Proof::Bug("replace-before-peers-equal", "procedure-outcome")),

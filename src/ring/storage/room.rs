@@ -6,7 +6,7 @@
 
 use crate::bugs::bug;
 use crate::ring::RingNode;
-use crate::ring::message::{Envelope, RingMessage, RingReply, RingRequest};
+use crate::ring::message::{Envelope, RingMessage, RingReply, RingRequest, StoreReason};
 use crate::ring::packet::{ClerkAnswer, ClerkRequest};
 use crate::ring::proxy::Requester;
 use crate::ring::{Object, RingError, WriteRequest};
@@ -86,6 +86,19 @@ impl Doorkeeper<'_> {
         self.judge(node, bytes + write.context.size(), reserve)
     }
 
+    /// A copy without news takes no space, and its sender may need the confirmation to free its own.
+    fn judge_copy(&self, node: &RingNode, key: &[u8], object: &Object) -> RoomVerdict {
+        let bytes = key.len() as u64 + object.size();
+        let stored = node.store.summary(key);
+        let grows = !object.is_tombstone() && stored.is_none_or(|it| it.size <= bytes);
+        let verdict = self.judge(node, bytes, grows.then_some(0));
+        bug!(node.tuning, room::FULL_NODE_DROPS_KNOWN_COPY => return verdict);
+        let is_known = |own: &Object| own.context.includes(&object.context);
+        let fits = verdict == RoomVerdict::Fits
+            || node.store.get(key).is_some_and(|stored| is_known(&stored.object));
+        if fits { RoomVerdict::Fits } else { verdict }
+    }
+
     /// The answer to a request for which the node has no room. `Some(None)`: the request is a
     /// repetition, and its first copy gets the reply.
     pub(in crate::ring) fn turn_away(
@@ -129,11 +142,12 @@ impl Doorkeeper<'_> {
                 }
                 verdict
             }
-            RingMessage::Store { key, object, .. } => {
-                let bytes = key.len() as u64 + object.size();
-                let stored = node.store.summary(key);
-                let grows = !object.is_tombstone() && stored.is_none_or(|it| it.size <= bytes);
-                self.judge(node, bytes, grows.then_some(0))
+            RingMessage::Store { reason, key, object, .. } => {
+                let verdict = self.judge_copy(node, key, object);
+                if verdict == RoomVerdict::Full && *reason == StoreReason::Handoff {
+                    node.send(from, RingMessage::HandoffRefused { key: key.clone() });
+                }
+                verdict
             }
             RingMessage::Pin { tombstones, .. } => {
                 let size =
