@@ -280,6 +280,8 @@ fn no_node_leaves_a_ring_that_lacks_room_for_its_keys() {
     let (code, error) = fails("leave S4");
     assert!(code == 1 && error.contains("no key has moved"), "{error}");
     let (code, error) = fails("leave S4 --force --timeout 3s");
-    assert!(code == 3 && error.contains("no room is left on S"), "{error}");
+    assert!(code == 3 && error.contains("delete keys, or free up space"), "{error}");
+    let names_them = |line: &str| line.contains("no space for new data is left on S");
+    assert!(error.lines().any(|line| line.starts_with("waiting") && names_them(line)), "{error}");
     store.sandbox.stop(store.up, "-TERM");
 }

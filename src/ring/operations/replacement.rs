@@ -4,7 +4,7 @@
 //! confirms that no peer has stopped since its checks. So at least one of them sees the other.
 
 use super::last_copies::RingSurvey;
-use super::site::wait_until;
+use super::site::{full_nodes, wait_until};
 use super::{RingAccess, RingSite, RingStatuses, list, members_of, refuse, unfinished};
 use crate::bugs::bug;
 use crate::procedure::ProcedureError;
@@ -102,16 +102,23 @@ async fn pass_keys_on(
     mut peers: BTreeSet<NodeId>,
 ) -> Result<(), ProcedureError> {
     let what = format!("the others have the keys of {id}");
+    let members = peers.iter().copied().chain([id]).collect();
     let passed = wait_until(site, &what, |statuses| match statuses.get(&id) {
         Some(own) if own.hints > 0 => Ok(Some(format!("keys to hand off: {}", own.hints))),
         _ => Ok(remaining_differences(statuses, id, &mut peers)),
     });
-    passed.await.or_else(|_| {
-        refuse(format!(
-            "timed out waiting until {what}, so it keeps its files: repeat the command with fewer \
-             writes or a longer --timeout, or give up what only {id} has with --accept-loss"
-        ))
-    })
+    if passed.await.is_ok() {
+        return Ok(());
+    }
+    let full = full_nodes(site, members).await;
+    let advice = match full.is_empty() {
+        true => "repeat the command with fewer writes or a longer --timeout".into(),
+        false => format!("free up disk space on {} and repeat the command", list(&full)),
+    };
+    refuse(format!(
+        "timed out waiting until {what}, so it keeps its files: {advice}, or give up what only \
+         {id} has with --accept-loss"
+    ))
 }
 
 /// Fails if a peer that has replied to the first survey has stopped since.

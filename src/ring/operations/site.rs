@@ -7,6 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// How often a waiting procedure asks the nodes for their free space.
+const SPACE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The operator's side of a ring: the file that lists the nodes, their processes and their data
 /// directories. An error is the error of the procedure.
@@ -57,6 +59,8 @@ pub(super) async fn wait_until(
 ) -> Result<(), ProcedureError> {
     let first = site.connect()?;
     let deadline = first.deadline();
+    let mut full = BTreeSet::new();
+    let mut asked_at = first.env.now();
     loop {
         let ring = site.connect()?;
         let statuses = ring.statuses().await;
@@ -66,13 +70,18 @@ pub(super) async fn wait_until(
         if !silent.is_empty() {
             state += &format!("; this cannot finish without a reply from {}", list(&silent));
         }
+        let is_late = first.env.now() >= deadline;
+        if is_late || first.env.now() >= asked_at + SPACE_INTERVAL {
+            full = full_nodes(site, statuses.into_keys().collect()).await;
+            asked_at = first.env.now();
+        }
+        if !full.is_empty() {
+            state += &format!("; no space for new data is left on {}", list(&full));
+        }
         site.show_wait(&state);
-        if first.env.now() >= deadline {
-            let rooms = site.rooms(statuses.into_keys().collect()).await;
-            let full = BTreeSet::from_iter(rooms.into_iter().filter(|it| it.1 == 0).map(|it| it.0));
+        if is_late {
             if !full.is_empty() {
-                state +=
-                    &format!("; no room is left on {}: delete keys, or free room", list(&full));
+                state += ": delete keys, or free up space";
             }
             return Err(ProcedureError::Unfinished(format!(
                 "timed out waiting until {what}: {state}; the nodes continue, so keep them all \
@@ -81,4 +90,10 @@ pub(super) async fn wait_until(
         }
         first.env.sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Those of these nodes that report that no more data fits.
+pub(super) async fn full_nodes(site: &impl RingSite, nodes: Vec<NodeId>) -> BTreeSet<NodeId> {
+    let rooms = site.rooms(nodes).await;
+    rooms.into_iter().filter(|(_, bytes)| *bytes == 0).map(|(node, _)| node).collect()
 }
