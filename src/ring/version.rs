@@ -128,6 +128,12 @@ impl Object {
         (values.sum::<usize>() + DOT_SIZE * self.siblings.len()) as u64 + self.context.size()
     }
 
+    /// The size of the values that stay as siblings of a write with this context, in bytes.
+    pub(super) fn bytes_unseen_by(&self, context: &CausalContext) -> u64 {
+        let unseen = self.siblings.iter().filter(|sibling| !context.covers(sibling.dot));
+        unseen.flat_map(|sibling| &sibling.value).map(|value| value.len() as u64).sum()
+    }
+
     /// A hash of the object and its key. It need not read the values, because dots identify them.
     pub fn digest(&self, key: &[u8]) -> u64 {
         let dots: Vec<Dot> = self.siblings.iter().map(|sibling| sibling.dot).collect();

@@ -9,7 +9,7 @@ use crate::ring::RingNode;
 use crate::ring::message::{Envelope, RingMessage, RingReply, RingRequest, StoreReason};
 use crate::ring::packet::{ClerkAnswer, ClerkRequest};
 use crate::ring::proxy::Requester;
-use crate::ring::{Object, RingError, WriteRequest};
+use crate::ring::{CausalContext, Object, RingError, WriteRequest};
 use crate::rsm::storage::{Room, cost, data_bytes};
 use labrpc::{Env, NodeId};
 
@@ -79,16 +79,26 @@ impl Doorkeeper<'_> {
         }
     }
 
-    /// The replicas store the whole object, with the siblings that it already has.
+    /// A record has the whole object, so even a small change logs the siblings that stay.
+    fn sibling_bytes(&self, node: &RingNode, key: &[u8], context: &CausalContext) -> u64 {
+        let is_large = node.store.summary(key).is_some_and(|it| it.size > self.room.step());
+        match is_large && !node.config.is_lww(key) {
+            true => node.store.object(key).bytes_unseen_by(context),
+            false => 0,
+        }
+    }
+
     fn judge_write(&self, node: &RingNode, write: &WriteRequest) -> RoomVerdict {
         let bytes = (write.key.len() + write.value.as_ref().map_or(0, |it| it.len())) as u64;
         let reserve = write.value.as_ref().map(|_| coordinator_reserve(self.room));
-        self.judge(node, bytes + write.context.size(), reserve)
+        let siblings = self.sibling_bytes(node, &write.key, &write.context);
+        self.judge(node, bytes + write.context.size() + siblings, reserve)
     }
 
     /// A copy without news takes no space, and its sender may need the confirmation to free its own.
     fn judge_copy(&self, node: &RingNode, key: &[u8], object: &Object) -> RoomVerdict {
-        let bytes = key.len() as u64 + object.size();
+        let bytes =
+            key.len() as u64 + object.size() + self.sibling_bytes(node, key, &object.context);
         let stored = node.store.summary(key);
         let grows = !object.is_tombstone() && stored.is_none_or(|it| it.size <= bytes);
         let verdict = self.judge(node, bytes, grows.then_some(0));
@@ -112,7 +122,9 @@ impl Doorkeeper<'_> {
                 (*ticket, self.judge_write(node, write))
             }
             ClerkRequest::Restore(ticket, key, object) => {
-                let bytes = key.len() as u64 + object.size();
+                let bytes = key.len() as u64
+                    + object.size()
+                    + self.sibling_bytes(node, key, &object.context);
                 (*ticket, self.judge(node, bytes, Some(coordinator_reserve(self.room))))
             }
             _ => return None,
