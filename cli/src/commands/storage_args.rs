@@ -21,4 +21,9 @@ impl StorageArgs {
     pub fn apply(&self, config: StorageConfig) -> StorageConfig {
         config.overridden_by(self.engine, self.memory)
     }
+
+    /// The option to name in a message about these settings.
+    pub fn option(&self) -> &'static str {
+        if self.memory.is_some() { "--memory" } else { "--engine" }
+    }
 }

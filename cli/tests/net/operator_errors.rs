@@ -167,6 +167,14 @@ fn a_closed_terminal_stops_all_nodes_and_so_does_cluster_down() {
     assert!(code == 2 && error.contains("has a different secret"), "{code} {error}");
     let up = sandbox.start_cluster(&args("cluster up --dir data --secret-file secret"), "up-again");
     assert!(!sandbox.stop(up, "-KILL").success());
+    let saved = sandbox.read("data/cluster.toml");
+    let options = ["--http", "--grpc", "--redis", "--memcached", "--redis-redirects"];
+    for option in options.into_iter().chain(["--engine disk", "--memory 1GiB"]) {
+        let (code, error) = sandbox.run_err(&args(&format!("cluster up --dir data {option}")));
+        let expected = format!("would ignore {}: ", args(option)[0]);
+        assert!(code == 1 && error.contains(&expected), "{code} {error}");
+        assert_eq!(sandbox.read("data/cluster.toml"), saved);
+    }
     let down = args("cluster down --dir data");
     assert_eq!(sandbox.run_ok(&down), "2 nodes have stopped\n");
     assert_eq!(sandbox.run_ok(&down), "no node was running\n");
@@ -223,4 +231,16 @@ fn a_range_of_ports_that_is_invalid_or_too_small_is_reported() {
         let error = text(&output.stderr);
         assert!(!output.status.success() && error.contains(expected), "{range}: {error}");
     }
+}
+
+#[test]
+fn a_ring_refuses_an_engine_that_its_running_nodes_would_ignore() {
+    let mut sandbox = Sandbox::for_ring("ring-ignored-option");
+    let up = sandbox.start_cluster(&args("ring up --nodes 1 --dir data"), "up");
+    sandbox.stop(up, "-KILL");
+    let change = args("ring up --engine disk --dir data");
+    let (code, error) = sandbox.run_err(&change);
+    assert!(code == 1 && error.contains("S1 is running and would ignore --engine"), "{error}");
+    sandbox.run_ok(&args("ring kill S1 --dir data"));
+    sandbox.start_cluster(&change, "up-again");
 }

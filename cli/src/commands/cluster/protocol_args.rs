@@ -1,6 +1,6 @@
 //! The options of `cluster up` for gRPC, Redis and memcached.
 
-use crate::commands::local::{LocalCluster, LocalPorts};
+use crate::commands::local::LocalPorts;
 use crate::commands::{CliError, CliResult};
 use server::internal::ClusterDocument;
 
@@ -42,11 +42,10 @@ impl ProtocolArgs {
         self.grpc.or(self.redis).or(self.memcached).is_some() || self.redis_redirects
     }
 
-    /// Gives each node the ports that it lacks, and saves the configuration if it has changed.
-    pub fn apply(&self, local: &mut LocalCluster, is_new: bool) -> CliResult {
-        let original = local.document.clone();
-        let before = &original.config;
-        let ClusterDocument { config, grpc } = &mut local.document;
+    /// Gives each node the ports that it lacks.
+    pub fn apply(&self, document: &mut ClusterDocument, is_new: bool) -> CliResult {
+        let ClusterDocument { config, grpc } = document;
+        let before = &config.clone();
         // These ports are open to all users of the machine, in contrast to such a cluster.
         let is_protected = before.secret_file.is_some() || before.tls.is_some();
         let default = (is_new && !is_protected).then_some(None);
@@ -80,7 +79,7 @@ impl ProtocolArgs {
             }
         }
         config.redis.redirects |= self.redis_redirects;
-        if local.document == original { Ok(()) } else { local.save() }
+        Ok(())
     }
 }
 

@@ -148,31 +148,52 @@ fn prepare(args: &UpArgs) -> Result<LocalCluster, CliError> {
     let is_new = !file.exists();
     let document = if is_new { create_cluster(args, &file)? } else { load_cluster(args, &file)? };
     let mut local = LocalCluster { file, document };
+    let before = local.document.clone();
+    let ClusterDocument { config, grpc } = &mut local.document;
     if args.tls_all {
-        encrypt_client_ports(&mut local)?;
+        config.http.tls = true;
+        config.redis.tls = true;
+        config.memcached.tls = true;
+        grpc.tls = true;
     }
-    let storage = args.storage.apply(local.document.config.storage);
-    if storage != local.document.config.storage {
-        let config = ClusterConfig { storage, ..local.document.config };
-        local.document.config = config.validated("the command line").map_err(CliError::usage)?;
-        local.save()?;
+    let storage = args.storage.apply(config.storage);
+    if storage != config.storage {
+        let changed = ClusterConfig { storage, ..config.clone() };
+        *config = changed.validated("the command line").map_err(CliError::usage)?;
     }
     if let Some(port) = args.http {
         enable_http(&mut local, port)?;
     }
-    args.protocols.apply(&mut local, is_new)?;
+    args.protocols.apply(&mut local.document, is_new)?;
+    if local.document == before {
+        return Ok(local);
+    }
+    let option = changing_option(args, &before, &local.document);
+    require_stopped(local.nodes(), option, "cluster down")?;
+    let token_file = &local.document.config.http.token_file;
+    if let (None, Some(path)) = (&before.config.http.token_file, token_file) {
+        create_token(path)?;
+    }
+    local.save()?;
     Ok(local)
 }
 
-fn encrypt_client_ports(local: &mut LocalCluster) -> CliResult {
-    let before = local.document.clone();
-    let ClusterDocument { config, grpc } = &mut local.document;
-    (config.http.tls, grpc.tls, config.redis.tls, config.memcached.tls) = (true, true, true, true);
-    if local.document == before {
-        return Ok(());
-    }
-    require_stopped(local.nodes(), "--tls-all")?;
-    local.save()
+/// An option that has caused the difference between two configurations.
+fn changing_option(args: &UpArgs, old: &ClusterDocument, new: &ClusterDocument) -> &'static str {
+    let differs = |port: fn(&NodeConfig) -> &Option<String>| {
+        !old.config.nodes.values().map(port).eq(new.config.nodes.values().map(port))
+    };
+    let changes = [
+        (old.config.storage != new.config.storage, args.storage.option()),
+        (differs(|node| &node.http), "--http"),
+        (old.config.http.token_file != new.config.http.token_file, "--http"),
+        (old.grpc.nodes != new.grpc.nodes, "--grpc"),
+        (differs(|node| &node.protocols.redis), "--redis"),
+        (differs(|node| &node.protocols.memcached), "--memcached"),
+        (differs(|node| &node.protocols.discovery), "--memcached"),
+        (old.config.redis.redirects != new.config.redis.redirects, "--redis-redirects"),
+    ];
+    changes.into_iter().find(|(has_changed, _)| *has_changed).map_or("--tls-all", |it| it.1)
 }
 
 /// Stops the cluster. Returns how many nodes were running.
@@ -214,7 +235,7 @@ fn create_cluster(args: &UpArgs, file: &Path) -> Result<ClusterDocument, CliErro
     Ok(document)
 }
 
-/// Gives each node a port for HTTP, and creates the token that permits the control of nodes.
+/// Gives each node a port for HTTP, and names the file of the token.
 fn enable_http(local: &mut LocalCluster, port: u16) -> CliResult {
     // Each node gets its own port, so the common one is free.
     let mut ports = LocalPorts::of(
@@ -229,18 +250,19 @@ fn enable_http(local: &mut LocalCluster, port: u16) -> CliResult {
             node.http = Some(ports.exactly(port)?);
         }
     }
-    if local.document.config.http.token_file.is_none() {
-        let path = local.file.with_file_name("http-token");
-        let failed =
-            |error| CliError::failed(format!("cannot write `{}`: {error}", path.display()));
-        let mut bytes = [0; 16];
-        getrandom::fill(&mut bytes).map_err(CliError::failed)?;
-        let token: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
-        // Other users must not read it at any time.
-        write_file_as(WriteRule::Fresh(0o600), &path, token.as_bytes()).map_err(failed)?;
-        local.document.config.http.token_file = Some(path);
-    }
-    local.save()
+    let path = local.file.with_file_name("http-token");
+    local.document.config.http.token_file.get_or_insert(path);
+    Ok(())
+}
+
+/// Creates the token that permits the control of nodes.
+fn create_token(path: &Path) -> CliResult {
+    let mut bytes = [0; 16];
+    getrandom::fill(&mut bytes).map_err(CliError::failed)?;
+    let token: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+    // Other users must not read it at any time.
+    write_file_as(WriteRule::Fresh(0o600), path, token.as_bytes())
+        .map_err(|error| CliError::failed(format!("cannot write `{}`: {error}", path.display())))
 }
 
 /// Loads an existing cluster. Fails if the options do not match the cluster.
@@ -370,21 +392,21 @@ async fn start_nodes(
 }
 
 /// Returns a line that tells the user how other commands connect to the cluster.
-fn connection_options(local: &LocalCluster) -> String {
-    let first = local.document.config.nodes.values().next().expect("a cluster has a controller");
+fn connection_options(config: &ClusterConfig, file: &Path) -> String {
+    let first = config.nodes.values().next().expect("a cluster has a controller");
     let mut files = Vec::new();
-    files.extend(local.document.config.secret_file.clone().map(|secret| ("--secret-file", secret)));
-    if let Some(TlsFiles { ca, cert, key }) = local.document.config.client_tls_files() {
+    files.extend(config.secret_file.clone().map(|secret| ("--secret-file", secret)));
+    if let Some(TlsFiles { ca, cert, key }) = config.client_tls_files() {
         files.extend([("--ca-file", ca), ("--cert-file", cert), ("--key-file", key)]);
     }
     let options =
         files.iter().map(|(option, file)| format!(" {option} {}", userio::path::quoted(file)));
     let options: String = options.collect();
     let with = if options.is_empty() { "" } else { " with" };
-    let dir = userio::path::quoted(local.file.parent().unwrap_or(Path::new(".")));
+    let dir = userio::path::quoted(file.parent().unwrap_or(Path::new(".")));
     format!(
         "cluster {} is up: use --dir {dir} or --endpoint {}{with}{options}\n",
-        local.document.config.cluster, first.address
+        config.cluster, first.address
     )
 }
 
@@ -411,8 +433,11 @@ async fn show_status(
     failures: &Failures,
     supervisor: &mut LocalNodes,
 ) -> CliResult {
-    let header =
-        connection_options(local) + &connection_hints(&local.document) + &exposure(&local.document);
+    let mut running = local.document.clone();
+    running.config.nodes.retain(|id, _| !failures.contains_key(id));
+    let header = connection_options(&running.config, &local.file)
+        + &connection_hints(&running)
+        + &exposure(&local.document);
     let is_terminal = std::io::stdout().is_terminal();
     let mut before: BTreeMap<String, String> = BTreeMap::new();
     loop {

@@ -195,12 +195,14 @@ fn tail(path: &Path) -> io::Result<String> {
 pub fn require_stopped(
     nodes: impl IntoIterator<Item = LocalNode>,
     option: &str,
+    stop_command: &str,
 ) -> Result<(), CliError> {
     for node in nodes {
         if node.is_running()? {
             let name = node.name;
             return Err(CliError::failed(format!(
-                "{name} is running and would ignore {option}: first stop all nodes"
+                "{name} is running and would ignore {option}: first stop all nodes with `{stop_command}`, \
+                 which keeps their data, and then repeat this command"
             )));
         }
     }

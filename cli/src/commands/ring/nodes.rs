@@ -148,6 +148,7 @@ pub async fn up(dir: &Path, args: &RingUpArgs, timeout: Duration) -> CliResult {
             dir.display()
         )));
     } else if settings.storage != stored {
+        ring.require_stopped(args.storage.option())?;
         ring.document.settings.storage = settings.storage;
         save(&ring.document)?;
     }
@@ -173,7 +174,7 @@ fn encrypt_http(ring: &mut LocalRing) -> CliResult {
     if ring.document.settings == before {
         return Ok(());
     }
-    require_stopped(ring.document.file.members().map(|node| ring.node(node.id)), "--tls-all")?;
+    ring.require_stopped("--tls-all")?;
     save(&ring.document)
 }
 
@@ -248,6 +249,11 @@ impl LocalRing {
 
     fn node(&self, id: NodeId) -> LocalNode {
         LocalNode { name: id.to_string(), dir: self.document.file.data_dir(id) }
+    }
+
+    fn require_stopped(&self, option: &str) -> CliResult {
+        let members = self.document.file.members().map(|node| self.node(node.id));
+        require_stopped(members, option, "ring kill NODE")
     }
 
     /// Fails unless a member belongs to this machine. Otherwise it needs `command` on its own one.
