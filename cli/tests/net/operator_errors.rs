@@ -178,6 +178,10 @@ fn a_closed_terminal_stops_all_nodes_and_so_does_cluster_down() {
     let down = args("cluster down --dir data");
     assert_eq!(sandbox.run_ok(&down), "2 nodes have stopped\n");
     assert_eq!(sandbox.run_ok(&down), "no node was running\n");
+    let up = sandbox.start_cluster(&args("cluster up --dir data"), "up-until-down");
+    assert_eq!(sandbox.run_ok(&down), "2 nodes have stopped\n");
+    sandbox.start_cluster(&args("cluster up --dir data --redis"), "up-after-down");
+    assert!(sandbox.wait(up).success(), "{}", sandbox.read("up-until-down"));
 }
 
 #[test]

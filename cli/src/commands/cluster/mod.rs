@@ -11,7 +11,9 @@ mod top;
 mod up;
 mod upgrade;
 
-use super::local::{LocalCluster, check_format, describe_stopped, require_here};
+use super::local::{
+    LocalCluster, STOP_TIMEOUT, check_format, describe_stopped, end_up, require_here,
+};
 use super::progress::note;
 use super::target::{ClusterArgs, find_node};
 use super::{CliError, CliResult, block_on, print};
@@ -22,6 +24,7 @@ use rustix::process::Signal;
 use server::internal::ClusterReport;
 use server::{DataDir, NodeConfig, format_details, names, processes};
 use shards::{JoinArgs, LeaveArgs, MoveArgs, join, leave, move_shard};
+use std::path::Path;
 use std::time::{Duration, Instant};
 use upgrade::{UpgradeArgs, upgrade};
 
@@ -42,7 +45,7 @@ enum ClusterCommand {
     Up(up::UpArgs),
     /// Gracefully stop all of a cluster's nodes on this machine.
     ///
-    /// Use this if `cluster up` was killed and its nodes are still running.
+    /// This also ends `cluster up`, and works even if that command was killed.
     Down(DownArgs),
     /// Show the status of all nodes, or the details of one node.
     Status(StatusArgs),
@@ -244,7 +247,9 @@ async fn down(cluster: &ClusterArgs) -> CliResult {
     if !remote.is_empty() {
         note(&format!("warning: use `cluster stop` for the nodes of other machines: {remote}"));
     }
-    print(describe_stopped(LocalCluster::supervisor().stop_all(local.nodes()).await?))
+    let stopped = LocalCluster::supervisor().stop_all(local.nodes()).await?;
+    end_up(local.file.parent().unwrap_or(Path::new("")), "cluster up", STOP_TIMEOUT).await;
+    print(describe_stopped(stopped))
 }
 
 async fn restart(local: &LocalCluster, node: &NodeConfig, timeout: Duration) -> CliResult {

@@ -12,7 +12,7 @@ mod startup;
 
 pub use cluster::{CONFIG_FILE, LocalCluster, add_nodes, check_format, group_node_names};
 pub use nodes::{
-    LocalNode, LocalNodes, POLL_INTERVAL, describe_stopped, last_error, lock_for_up,
+    LocalNode, LocalNodes, POLL_INTERVAL, describe_stopped, end_up, last_error, lock_for_up,
     require_stopped,
 };
 pub use ports::LocalPorts;

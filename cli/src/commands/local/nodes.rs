@@ -4,12 +4,14 @@
 //! the supervisor also keeps the processes that it has started.
 
 use crate::commands::CliError;
+use crate::commands::progress::note;
 use labrpc::net::create_dir_durably;
 use rustix::fs::{FlockOperation, flock};
+use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process};
 use server::processes;
 use std::fs::File;
-use std::io::{self, Read, Seek, SeekFrom};
+use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::process::Child;
 use std::time::{Duration, Instant};
@@ -17,6 +19,8 @@ use std::time::{Duration, Instant};
 pub const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How much of a log to search for the last error, in bytes.
 const LOG_TAIL: u64 = 8 << 10;
+/// The file that `up` locks. It contains the process id of that command.
+const UP_LOCK: &str = "up";
 
 /// A node of either store.
 #[derive(Clone, PartialEq, Eq)]
@@ -150,14 +154,41 @@ impl LocalNodes {
 /// Creates the directory, and prevents a second such `command` in it: both would start and stop the
 /// same nodes.
 pub fn lock_for_up(dir: &Path, command: &str) -> Result<File, CliError> {
-    create_dir_durably(dir)
-        .map_err(|error| CliError::failed(format!("cannot create `{}`: {error}", dir.display())))?;
-    let file = File::create(dir.join("up")).map_err(CliError::failed)?;
-    match flock(&file, FlockOperation::NonBlockingLockExclusive) {
-        Ok(()) => Ok(file),
-        Err(_) => {
-            Err(CliError::usage(format!("another `{command}` is running in `{}`", dir.display())))
+    let failed = |path: &Path, error| {
+        CliError::failed(format!("cannot create `{}`: {error}", path.display()))
+    };
+    create_dir_durably(dir).map_err(|error| failed(dir, error))?;
+    let path = dir.join(UP_LOCK);
+    let file = File::options().create(true).append(true).open(&path);
+    let mut file = file.map_err(|error| failed(&path, error))?;
+    if flock(&file, FlockOperation::NonBlockingLockExclusive).is_err() {
+        let dir = dir.display();
+        return Err(CliError::usage(format!("another `{command}` is running in `{dir}`")));
+    }
+    file.set_len(0).map_err(|error| failed(&path, error))?;
+    // Only `end_up` needs the process id, so a full disk must not prevent the start.
+    _ = file.write_all(format!("{}\n", std::process::id()).as_bytes());
+    Ok(file)
+}
+
+/// Ends the `command` that holds the lock of [`lock_for_up`], if any, and waits for that.
+pub async fn end_up(dir: &Path, command: &str, timeout: Duration) {
+    let Ok(file) = File::open(dir.join(UP_LOCK)) else { return };
+    let is_running =
+        || flock(&file, FlockOperation::NonBlockingLockShared) == Err(Errno::WOULDBLOCK);
+    if !is_running() {
+        return;
+    }
+    let pid = io::read_to_string(&file).ok().and_then(|text| text.trim().parse().ok());
+    let pid = pid.filter(|pid: &i32| *pid > 0).and_then(Pid::from_raw);
+    let is_signalled = pid.is_some_and(|pid| kill_process(pid, Signal::TERM).is_ok());
+    let deadline = Instant::now() + timeout;
+    while is_running() {
+        if !is_signalled || Instant::now() >= deadline {
+            note(&format!("warning: `{command}` is still running: stop it with Ctrl-C"));
+            break;
         }
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
