@@ -188,6 +188,10 @@ fn a_closed_terminal_stops_all_nodes_and_so_does_cluster_down() {
 fn commands_about_missing_groups_fail_at_once_with_the_reason() {
     let mut sandbox = Sandbox::new("no-group");
     sandbox.start_cluster(&args("cluster up --groups 2 --replicas 1 --dir data"), "up");
+    let first = wait_until("the table is printed", || {
+        Some(sandbox.read("up")).filter(|printed| printed.contains("\ng2-1 "))
+    });
+    assert!(!first.contains("configuration 0"), "{first}");
     // If the groups joined one after another, an interruption could leave out the second.
     let rows = sandbox.status_rows("data");
     assert_eq!(rows[0].last().unwrap(), "2 groups in configuration 1");

@@ -14,8 +14,8 @@ use labrpc::NodeId;
 use server::client::Client;
 use server::internal::{ClusterDocument, PortExposure, cluster_exposure};
 use server::{
-    CertificateAuthority, ClusterConfig, NodeConfig, NodeInfo, NodeRole, Status, TlsFiles,
-    table_with,
+    CertificateAuthority, ClusterConfig, NodeConfig, NodeInfo, NodeRole, ServiceStatus, Status,
+    TlsFiles, table_with,
 };
 use shardlab::shardmaster::{ConfigNum, GroupId};
 use std::collections::BTreeMap;
@@ -32,6 +32,8 @@ const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 /// Nodes of an earlier release never confirm the rollout of this one.
 const ROLLOUT_TIMEOUT: Duration = Duration::from_secs(3);
+/// A node that cannot catch up delays the first table by this much.
+const CONFIGURATION_TIMEOUT: Duration = Duration::from_secs(10);
 /// This file exists in the directory of a cluster until `cluster restore` has written all keys.
 const RESTORING: &str = "restoring";
 
@@ -353,7 +355,28 @@ async fn start(
     if config.num == ConfigNum(0) && !groups.is_empty() {
         client.join_all(&groups).await?;
     }
+    if !groups.is_empty() {
+        wait_for_first_configuration(&client).await;
+    }
     Ok((client, failures))
+}
+
+/// Without this wait, the first table would say that the groups have no shards.
+async fn wait_for_first_configuration(client: &Client) {
+    let has_none = |(_, status): &(NodeInfo, Option<Status>)| {
+        let service = status.as_ref().and_then(|status| status.service.as_ref());
+        matches!(
+            service,
+            Some(
+                ServiceStatus::Controller { config: ConfigNum(0), .. }
+                    | ServiceStatus::Group { config: ConfigNum(0), .. }
+            )
+        )
+    };
+    let deadline = Instant::now() + CONFIGURATION_TIMEOUT;
+    while client.statuses(STATUS_TIMEOUT).await.iter().any(has_none) && Instant::now() < deadline {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
 }
 
 /// Why nodes did not start.
