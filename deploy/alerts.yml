@@ -74,17 +74,29 @@ groups:
             leader changes.
 
       - alert: ShardlabDiskNearlyFull
-        # Nodes of earlier releases report only the free space.
+        # Below 5% of the disk, within the bounds of 8 MiB and 1 GiB, as in `cluster status`. Nodes
+        # of earlier releases report only the free space.
         expr: >-
-          (shardlab_disk_room_bytes or shardlab_disk_available_bytes) / shardlab_disk_size_bytes < 0.1
+          (shardlab_disk_room_bytes or shardlab_disk_available_bytes)
+          < clamp(shardlab_disk_size_bytes / 20, 8 * 2^20, 2^30)
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "The disk on {{ $labels.node }} has only {{ $value | humanizePercentage }} left"
+          summary: "{{ $labels.node }} has only {{ $value | humanize1024 }}B left for new data"
           description: >-
             A store with a full disk refuses writes. Delete keys or free some space, but delete
             nothing in the data directory. If the data has grown, add a group with
             `shardlab cluster join` to take over shards. In a ring, use `shardlab ring join`.
+
+      - alert: ShardlabDiskFillsUp
+        expr: predict_linear(shardlab_disk_room_bytes[1h], 6 * 3600) < 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "At the current rate, {{ $labels.node }} runs out of disk space within six hours"
+          description: >-
+            Find out whether the store or another program is filling the disk. Then free up space,
+            or add capacity with `shardlab cluster join` or `shardlab ring join`.
 
       - alert: ShardlabRequestsFail
         expr: >-

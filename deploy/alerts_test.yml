@@ -15,8 +15,8 @@ tests:
       - {series: 'shardlab_raft_applied_index{node="g1-1", role="group 1"}', values: 19900+1000x120}
       - {series: 'shardlab_disk_wal_fsync_duration_seconds_bucket{node="g1-1", role="group 1", le="0.008"}', values: 0+100x120}
       - {series: 'shardlab_disk_wal_fsync_duration_seconds_bucket{node="g1-1", role="group 1", le="+Inf"}', values: 0+100x120}
-      - {series: 'shardlab_disk_available_bytes{node="g1-1", role="group 1"}', values: 50x120}
-      - {series: 'shardlab_disk_size_bytes{node="g1-1", role="group 1"}', values: 100x120}
+      - {series: 'shardlab_disk_available_bytes{node="g1-1", role="group 1"}', values: 50000000000x120}
+      - {series: 'shardlab_disk_size_bytes{node="g1-1", role="group 1"}', values: 100000000000x120}
       - {series: 'shardlab_requests_total{node="g1-1", role="group 1", interface="http", outcome="ok"}', values: 0+1000x120}
       - {series: 'shardlab_requests_total{node="g1-1", role="group 1", interface="http", outcome="unknown"}', values: 0+1x120}
       - {series: 'shardlab_server_proposals_failed_total{node="g1-1", role="group 1"}', values: 7x120}
@@ -73,11 +73,16 @@ tests:
       - {series: 'shardlab_disk_wal_fsync_duration_seconds_bucket{node="g1-1", role="group 1", le="0.256"}', values: 0+90x80}
       - {series: 'shardlab_disk_wal_fsync_duration_seconds_bucket{node="g1-1", role="group 1", le="0.512"}', values: 0+100x80}
       - {series: 'shardlab_disk_wal_fsync_duration_seconds_bucket{node="g1-1", role="group 1", le="+Inf"}', values: 0+100x80}
-      - {series: 'shardlab_disk_available_bytes{node="g1-1", role="group 1"}', values: 9x80}
-      - {series: 'shardlab_disk_size_bytes{node="g1-1", role="group 1"}', values: 100x80}
-      - {series: 'shardlab_disk_available_bytes{node="g1-2", role="group 1"}', values: 50x80}
-      - {series: 'shardlab_disk_room_bytes{node="g1-2", role="group 1"}', values: 2x80}
-      - {series: 'shardlab_disk_size_bytes{node="g1-2", role="group 1"}', values: 100x80}
+      - {series: 'shardlab_disk_available_bytes{node="g1-1", role="group 1"}', values: 400000000x80}
+      - {series: 'shardlab_disk_size_bytes{node="g1-1", role="group 1"}', values: 10000000000x80}
+      - {series: 'shardlab_disk_available_bytes{node="g1-2", role="group 1"}', values: 5000000000x80}
+      - {series: 'shardlab_disk_room_bytes{node="g1-2", role="group 1"}', values: 200000000x80}
+      - {series: 'shardlab_disk_size_bytes{node="g1-2", role="group 1"}', values: 10000000000x80}
+      # Two disks of 252 GB with 12 GB for new data. One of them loses 1 MB a second.
+      - {series: 'shardlab_disk_room_bytes{node="g2-1", role="group 2"}', values: 12000000000x80}
+      - {series: 'shardlab_disk_size_bytes{node="g2-1", role="group 2"}', values: 252000000000x80}
+      - {series: 'shardlab_disk_room_bytes{node="g2-2", role="group 2"}', values: 12000000000-15000000x80}
+      - {series: 'shardlab_disk_size_bytes{node="g2-2", role="group 2"}', values: 252000000000x80}
     promql_expr_test:
       - expr: count by (alertname, node) (ALERTS{alertstate="firing"})
         eval_time: 18m
@@ -85,6 +90,7 @@ tests:
           - {labels: '{alertname="ShardlabSlowDisk", node="g1-1"}', value: 1}
           - {labels: '{alertname="ShardlabDiskNearlyFull", node="g1-2"}', value: 1}
           - {labels: '{alertname="ShardlabDiskNearlyFull", node="g1-1"}', value: 1}
+          - {labels: '{alertname="ShardlabDiskFillsUp", node="g2-2"}', value: 1}
 
   - name: requests that fail, writes that are refused, shards that do not arrive, no descriptors left
     interval: 15s

@@ -25,8 +25,7 @@ pub mod internal {
     pub use crate::transaction::{KeyOp, Transaction};
 
     /// Why a store refuses a write that adds data, in the words of every interface.
-    pub const NO_ROOM: &str =
-        "the store has no room: a disk is nearly full; delete keys, or free room on that disk";
+    pub const NO_ROOM: &str = "a node has too little disk space for this write: delete keys, or free up space on its disk";
 }
 
 #[doc(hidden)]

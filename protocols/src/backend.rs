@@ -103,9 +103,14 @@ pub enum BackendError {
 }
 
 impl BackendError {
-    /// The refusal of a store whose disks are nearly full. Each protocol has its own error for it.
+    /// The refusal of a store that lacks disk space. Each protocol has its own error for it.
     pub fn no_room() -> BackendError {
         BackendError::NotExecuted(kvapi::internal::NO_ROOM.into())
+    }
+
+    /// Whether this is [`BackendError::no_room`], possibly followed by the names of the disks.
+    pub(crate) fn is_out_of_space(&self) -> bool {
+        matches!(self, BackendError::NotExecuted(why) if why.starts_with(kvapi::internal::NO_ROOM))
     }
 }
 

@@ -60,6 +60,7 @@ mod stop;
 pub mod internal {
     pub use crate::backup::file::measure_rest;
     pub use crate::backup::recovering::save_survivors;
+    pub use crate::client::disks::{disk_problems, explain_refusal, urgent_disk_problems};
     pub use crate::client::report::ClusterReport;
     pub use crate::cluster::file::ClusterDocument;
     pub use crate::cluster::room::{NodeRooms, ask_for_rooms};

@@ -6,6 +6,7 @@
 mod backup_file;
 mod bench;
 mod cluster;
+mod disks;
 mod inspect;
 mod key_format;
 mod kv;
@@ -61,6 +62,7 @@ enum Command {
 }
 
 /// A failed command: its exit code and an error message of one line.
+#[derive(PartialEq)]
 enum CliError {
     /// The operation failed or was refused, the key is absent, or a condition does not hold.
     Failed(String),

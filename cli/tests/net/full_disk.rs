@@ -65,7 +65,7 @@ impl SmallStore {
             self.sandbox.run(&args(&format!("{} put k{key} @value --dir d", self.commands[1])));
         let error = text(&output.stderr);
         let is_refused = output.status.code() == Some(1)
-            && error.contains("not executed: the store has no room");
+            && error.contains("not executed: a node has too little disk space");
         assert!(output.status.success() || is_refused, "{error}");
         output.status.success()
     }
@@ -101,6 +101,25 @@ impl SmallStore {
         assert!(reply.starts_with("HTTP/1.1 507"), "{reply}");
     }
 
+    /// The status, the logs and the refusals of a cluster name the nodes that are full.
+    fn expect_named_disks(&self) {
+        let warnings = text(&self.sandbox.run(&args("cluster status --dir d")).stderr);
+        for node in ["g1-1", "g1-2", "g1-3"] {
+            let dir = self.sandbox.root.join("d").join(node);
+            let expected = format!("{node} is out of disk space: `{}` has ", dir.display());
+            assert!(warnings.contains(&format!("warning: {expected}")), "{warnings}");
+            let log = || self.sandbox.read(&format!("d/{node}/log"));
+            wait_until("the node logs it", || log().contains(" disk space: `").then_some(()));
+        }
+        let (_, error) = self.sandbox.run_err(&args("kv put a b --dir d"));
+        assert!(names_full_disk(&error), "{error}");
+        let mut stream = TcpStream::connect(("127.0.0.1", self.http + 1)).unwrap();
+        let head = "PUT /v1/kv/a HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n";
+        write!(stream, "{head}Content-Length: 1\r\n\r\nb").unwrap();
+        let reply = std::io::read_to_string(stream).unwrap();
+        assert!(names_full_disk(&reply), "{reply}");
+    }
+
     fn least_room(&self) -> u64 {
         let status: serde_json::Value = self.run(0, "status --json").parse().unwrap();
         let nodes = status.get("nodes").unwrap_or(&status["members"]).as_array().unwrap();
@@ -111,6 +130,12 @@ impl SmallStore {
         let status = self.run(0, "status");
         assert!(!status.contains(" down") && !status.contains(" dead"), "{status}");
     }
+}
+
+fn names_full_disk(message: &str) -> bool {
+    ["(g1-", " is out of disk space: `", "/d/g1-", " MiB free"]
+        .iter()
+        .all(|it| message.contains(it))
 }
 
 fn first_line(port: u16, request: &str) -> String {
@@ -165,11 +190,14 @@ fn a_cluster_without_room_for_a_snapshot_is_saved_and_starts_despite_a_leftover(
     store.disks.iter().for_each(|disk| disk.fill_except(3 << 20));
     assert!(store.run(0, "backup saved").contains("saved 10 keys"));
     assert!((10..12).any(|key| !store.put(key)));
+    store.expect_named_disks();
     let reply = first_line(redis + 1, "SET a b\r\n");
     assert!(reply.starts_with("-OOM command not executed"), "{reply}");
+    assert!(names_full_disk(&reply), "{reply}");
     assert_eq!(first_line(redis + 1, "DEL k1\r\n"), ":1\r\n");
     let reply = first_line(memcached + 1, "set a 0 0 1\r\nb\r\n");
     assert!(reply.starts_with("SERVER_ERROR out of memory storing object"), "{reply}");
+    assert!(names_full_disk(&reply), "{reply}");
     store.expect_no_stop();
 
     store.run(0, "stop g1-1");

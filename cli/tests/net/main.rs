@@ -39,6 +39,7 @@ mod run_page;
 mod sandbox;
 mod scripting;
 mod smoke;
+mod stalled_disk;
 mod storage;
 mod tls;
 mod tls_everywhere;

@@ -98,6 +98,7 @@ impl BlockingBackend for NetBlockingDisk {
 
     fn execute(&self, op: DiskOp<'_>) -> Result<(), DiskError> {
         let counts = &self.0.disk.counts;
+        let _pending = counts.pending.begin();
         match op {
             DiskOp::Rename { from, to } => {
                 check_name(&from).and(check_name(&to))?;
@@ -158,6 +159,7 @@ impl BlockingFile for NetFile {
 
     fn write_at(&self, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
         let start = Instant::now();
+        let _pending = self.disk.0.disk.counts.pending.begin();
         self.disk.run(&self.name, |_| self.file.write_all_at(bytes, offset))?;
         self.disk.0.disk.counts.record_write(&self.name, bytes.len(), start.elapsed());
         Ok(())
@@ -189,6 +191,7 @@ impl BlockingFile for NetFile {
 
     fn sync(&self) -> Result<(), DiskError> {
         let start = Instant::now();
+        let _pending = self.disk.0.disk.counts.pending.begin();
         self.disk.run(&self.name, |_| self.file.sync_data())?;
         self.disk.0.disk.counts.record_sync(&self.name, start.elapsed());
         Ok(())

@@ -7,6 +7,7 @@
 use super::disk_directory::Directory;
 use super::histogram::Histogram;
 use super::latest_boots::LatestBoots;
+use super::pending_calls::PendingCalls;
 use crate::disk_op::{DiskError, DiskOp};
 use crate::locks::lock;
 use std::collections::VecDeque;
@@ -44,6 +45,7 @@ pub(crate) struct Counts {
     pub log_writes: Histogram,
     pub log_syncs: Histogram,
     pub snapshot_syncs: Histogram,
+    pub pending: PendingCalls,
 }
 
 /// Whether the persister appends records to this file. The draft of a new log has another ending.

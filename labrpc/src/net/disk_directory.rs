@@ -181,6 +181,7 @@ impl Directory {
 
     /// Replaces a file atomically. The new content is durable on return.
     fn replace(&self, file: &str, draft: &str, bytes: &[u8]) -> io::Result<()> {
+        let _pending = self.counts.pending.begin();
         let draft = self.path.join(draft);
         fs::write(&draft, bytes)?;
         File::open(&draft)?.sync_all()?;
@@ -264,6 +265,7 @@ impl Directory {
         if let DiskOp::Rename { from, .. } = &op {
             check_name(from)?;
         }
+        let _pending = self.counts.pending.begin();
         let done = self.try_execute(&op);
         done.map_err(|why| match why.kind() {
             // A missing file is the caller's mistake. No data was lost.

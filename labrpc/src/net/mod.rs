@@ -77,6 +77,7 @@ mod log_appender;
 mod message_counts;
 mod partial_messages;
 mod peer;
+mod pending_calls;
 mod queue;
 mod rate_limiter;
 mod read_ahead;
@@ -332,6 +333,25 @@ impl Host {
 impl Drop for Host {
     fn drop(&mut self) {
         self.env.end();
+    }
+}
+
+/// For the packages of shardlab. These items may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    use super::{Host, NodeId, Tls, TlsError};
+
+    /// How long the oldest write or sync of a host has been pending; zero if there is none.
+    pub fn longest_disk_wait(host: &Host) -> std::time::Duration {
+        host.env.disk.counts.pending.longest_wait()
+    }
+
+    /// Checks a certificate as the node does when it starts.
+    ///
+    /// # Errors
+    /// [`TlsError`] if peers would reject it.
+    pub fn check_certificate(tls: &Tls, cluster: u64, node: NodeId) -> Result<(), TlsError> {
+        tls.check(cluster, node)
     }
 }
 

@@ -172,7 +172,7 @@ fn report(context: &str, error: BackendError, noreply: bool, output: &mut Vec<u8
     // the reply to a later command, which may have been executed. So it must not retry.
     let error = if noreply { BackendError::Unknown } else { error };
     // Clients recognize the words of memcached itself.
-    let is_full = error == BackendError::no_room();
+    let is_full = error.is_out_of_space();
     let context = if is_full { "out of memory storing object: " } else { context };
     write_line(format_args!("SERVER_ERROR {context}{error}"), output);
     (error == BackendError::Unknown).then_some(Flow::Close)

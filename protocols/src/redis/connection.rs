@@ -415,7 +415,7 @@ fn finish(
         (
             Err(error @ BackendError::NotExecuted(_)),
             AwaitedReply::Exec { has_guards: true, .. },
-        ) if error != BackendError::no_room() => {
+        ) if !error.is_out_of_space() => {
             call.out.null_array();
         }
         (Err(error), awaited) => {

@@ -61,7 +61,7 @@ impl From<BackendError> for ErrorLine {
     /// Cluster clients repeat a command after `TRYAGAIN`, which is safe only if it had no effect.
     fn from(error: BackendError) -> ErrorLine {
         match error {
-            _ if error == BackendError::no_room() => format!("OOM command {error}").into(),
+            _ if error.is_out_of_space() => format!("OOM command {error}").into(),
             BackendError::NotExecuted(_) => format!("TRYAGAIN {error}").into(),
             BackendError::Unknown => format!("ERR {error}").into(),
         }

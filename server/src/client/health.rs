@@ -28,7 +28,7 @@ const ELECTION_POLL_INTERVAL: Duration = Duration::from_millis(50);
 const SILENT_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 impl Client {
-    async fn survey<'a, T>(
+    pub(super) async fn survey<'a, T>(
         &'a self,
         nodes: &[NodeInfo],
         timeout: Duration,

@@ -24,6 +24,7 @@ mod access;
 mod admin;
 mod cas;
 mod clerks;
+pub(crate) mod disks;
 mod gateway;
 mod handover;
 mod health;
@@ -171,6 +172,7 @@ pub struct Client {
     changes: SharedChanges,
     /// For the client of a node's gateways: the peers that do not answer the pings of that node.
     silent: Arc<Mutex<Vec<NodeId>>>,
+    recent_disks: disks::RecentDiskReports,
     incarnation: OnceLock<Incarnation>,
     /// For new connections to a successor. `None` in a gateway, which ends with its cluster.
     options: Option<ClientOptions>,
@@ -270,6 +272,7 @@ impl Client {
             clerks: Clerks::default(),
             changes: SharedChanges::default(),
             silent: Arc::default(),
+            recent_disks: Default::default(),
             incarnation: OnceLock::new(),
             options: Some(options.clone()),
             rollout: Arc::default(),

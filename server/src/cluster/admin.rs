@@ -1,6 +1,7 @@
 //! The admin API of a node: requests about the node itself, such as its status. They never reach
 //! the service that the node runs.
 
+use super::disks::DiskReport;
 use super::features::PeerFeatures;
 use super::load::LoadReport;
 use super::registry::NodeInfo;
@@ -47,6 +48,8 @@ pub(crate) enum AdminRequest {
     Log(Option<EntryId>),
     /// Requests the bytes of keys and values that still fit on the disk.
     Room,
+    /// Requests the free space of the disk, and whether it has stalled.
+    Disk,
 }
 
 pub use shardlab::operations::MembershipChangeReply;
@@ -70,6 +73,7 @@ pub(crate) enum AdminReply {
     Log(LogPage),
     /// `None` if the disk tells no size.
     Room(Option<u64>),
+    Disk(DiskReport),
 }
 
 /// Sends a request to a node. Returns `None` if no valid reply arrives before the deadline.

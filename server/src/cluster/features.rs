@@ -12,8 +12,16 @@ use std::pin::Pin;
 use std::time::Duration;
 
 /// Messages contain these names, so they never change.
-const OWN: [&str; 5] =
-    ["extended-operations", "incarnations", "ring-packets", CONFIRMED_VOTERS, ROOM_REPORTS];
+const OWN: [&str; 6] = [
+    "extended-operations",
+    "incarnations",
+    "ring-packets",
+    CONFIRMED_VOTERS,
+    ROOM_REPORTS,
+    DISK_REPORTS,
+];
+/// A node of a cluster describes the state of its disk.
+pub(crate) const DISK_REPORTS: &str = "disk-reports";
 /// A node tells how much more data it can take.
 pub(crate) const ROOM_REPORTS: &str = "room-reports";
 /// A leader asks the new voters before it changes the members.

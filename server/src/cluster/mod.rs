@@ -5,12 +5,13 @@
 //! * `names`: the names of nodes in messages;
 //! * `pings` and `survey`: which nodes are down; `health`: what that means for a group;
 //! * `admin`: requests about a node itself; `rollout`: the end of a rolling upgrade;
-//! * `registry`, `status`, `load`, `top_keys` and `scrub`: what the replies contain.
+//! * `registry`, `status`, `disks`, `load`, `top_keys` and `scrub`: what the replies contain.
 
 pub(crate) mod admin;
 pub(crate) mod certificate_authority;
 pub(crate) mod config;
 pub(crate) mod data_dir;
+pub(crate) mod disks;
 pub(crate) mod features;
 pub(crate) mod file;
 pub(crate) mod grpc_config;

@@ -4,9 +4,11 @@
 use super::config::NodeRole;
 use super::registry::NodeInfo;
 use super::room::{NodeRooms, room_cell};
+use crate::files::DISK;
 use comfy_table::{Table, presets::NOTHING};
 use labrpc::NodeId;
 use labrpc::net::{Counters, DiskCounters, DiskLatencies, MessageCounters, QueueLengths};
+use rustix::fs::statvfs;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use shardlab::engine::CacheStats;
@@ -54,9 +56,10 @@ pub struct DiskSpace {
 }
 
 impl DiskSpace {
-    /// Returns the space in the file system of this directory.
+    /// Returns the space for the files of the node with this data directory. They may have a file
+    /// system of their own.
     pub(crate) fn of(dir: &Path) -> Option<DiskSpace> {
-        let found = rustix::fs::statvfs(dir).ok()?;
+        let found = statvfs(dir.join(DISK)).or_else(|_| statvfs(dir)).ok()?;
         let bytes = |blocks: u64| blocks.saturating_mul(found.f_frsize);
         Some(DiskSpace { free: bytes(found.f_bavail), total: bytes(found.f_blocks) })
     }

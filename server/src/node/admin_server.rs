@@ -1,5 +1,6 @@
 //! Answers the admin requests to a node of a cluster.
 
+use super::disk_monitor::{disk_report, log_disk_problems};
 use super::event_recorder::EventRecorder;
 use super::rollout::NodeRollout;
 use crate::cluster::admin::{AdminReply, AdminRequest};
@@ -37,6 +38,7 @@ impl Admin {
         let (env, scrubber) = (host.env(), Scrubber::default());
         let silent = SilentPeers::default();
         env.spawn(silent.clone().monitor(env.clone(), registry.clone()));
+        env.spawn(log_disk_problems(host.clone(), own.clone(), server.clone()));
         loop {
             let request = requests.accept().await;
             match labgob::decode(&request.body) {
@@ -71,6 +73,7 @@ impl Admin {
                     env.spawn(send_log(env.clone(), server.clone(), prev, request))
                 }
                 Ok(AdminRequest::Room) => reply(&env, &request, &own_room(&server)),
+                Ok(AdminRequest::Disk) => reply(&env, &request, &own_disk(&host, &own, &server)),
                 Ok(AdminRequest::Ping) => reply(&env, &request, &AdminReply::Pong),
                 Ok(AdminRequest::Features) => reply(&env, &request, &own_features()),
                 Ok(AdminRequest::SilentPeers) => {
@@ -84,11 +87,7 @@ impl Admin {
                     reply(&env, &request, &AdminReply::Scrub(progress));
                 }
                 Ok(AdminRequest::RecentEvents) => {
-                    let (env, recorder) = (env.clone(), recorder.clone());
-                    host.env().spawn(async move {
-                        let events = env.run_blocking(move || recorder.last_minute()).await;
-                        reply(&env, &request, &AdminReply::RecentEvents(events));
-                    });
+                    env.spawn(send_events(env.clone(), recorder.clone(), request));
                 }
                 Ok(AdminRequest::Rollout(stage)) => {
                     let (env, rollout, nodes) = (env.clone(), rollout.clone(), registry.entries());
@@ -109,12 +108,21 @@ async fn send_log(env: Env, server: rsm::Server, prev: Option<EntryId>, request:
     reply(&env, &request, &AdminReply::Log(log_page(server.node(), prev).await));
 }
 
+async fn send_events(env: Env, recorder: Arc<EventRecorder>, request: labrpc::Request) {
+    let events = env.run_blocking(move || recorder.last_minute()).await;
+    reply(&env, &request, &AdminReply::RecentEvents(events));
+}
+
 fn record_storage(metrics: &Metrics, server: &rsm::Server) {
     metrics.set_storage(server.storage().live_bytes(), server.storage().room_for_data());
 }
 
 fn own_room(server: &rsm::Server) -> AdminReply {
     AdminReply::Room(server.storage().room_for_data())
+}
+
+fn own_disk(host: &Host, own: &NodeInfo, server: &rsm::Server) -> AdminReply {
+    AdminReply::Disk(disk_report(host, own, server))
 }
 
 fn own_features() -> AdminReply {

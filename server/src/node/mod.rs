@@ -8,11 +8,12 @@
 //! * `shell`: the life of a node of either store; `addresses`: where it may listen;
 //! * `cluster_service`: the server of a cluster in this shell; `listeners`: its further ports;
 //! * `admin_server`: its replies about itself; `event_recorder`: its events, for the page of a run;
-//! * `planted_bug`: its known bugs.
+//! * `disk_monitor`: the state of its disk; `planted_bug`: its known bugs.
 
 pub(crate) mod addresses;
 mod admin_server;
 mod cluster_service;
+mod disk_monitor;
 pub(crate) mod event_recorder;
 pub(crate) mod exposure;
 pub(crate) mod listeners;

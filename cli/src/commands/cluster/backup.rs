@@ -2,6 +2,7 @@
 
 use super::up::{self, UpArgs};
 use crate::commands::backup_file::{BackupInput, BackupOutput, input_path};
+use crate::commands::disks::with_disk_warnings;
 use crate::commands::local::variable;
 use crate::commands::target::{ClusterArgs, DIR, ENDPOINT};
 use crate::commands::tls_args::TlsArgs;
@@ -138,7 +139,7 @@ pub async fn backup(BackupArgs { file, verify, partial, cluster }: &BackupArgs) 
         saved(coverage.summary)?;
         return describe_gap(&coverage).map_or(Ok(()), |gap| output.report(&gap));
     }
-    match backup::save(&client, file, cluster.timeout).await.map_err(CliError::from) {
+    match with_disk_warnings(&client, backup::save(&client, file, cluster.timeout)).await {
         Err(CliError::Unknown(error)) => Err(CliError::unknown(format!(
             "{error}, or save the healthy groups with --partial; after the loss of a majority, use \
                  `cluster recover`"

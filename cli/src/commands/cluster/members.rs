@@ -2,6 +2,7 @@
 //! the controller.
 
 use super::requests::{STATUS_TIMEOUT, require_reachable, stop_by_request, sync_registries};
+use crate::commands::disks::with_disk_warnings;
 use crate::commands::local::{LocalCluster, add_nodes};
 use crate::commands::progress::note;
 use crate::commands::target::{ClusterArgs, parse_group};
@@ -79,7 +80,8 @@ pub async fn members(args: MembersArgs) -> CliResult {
             return Err(CliError::usage(format!("{name} has the role `{other}`, not `{role}`")));
         }
         let voters: Vec<NodeId> = nodes.iter().map(|node| node.id).collect();
-        ClusterProcedures(&client).set_members(role, &voters, show_wait).await?;
+        let procedures = ClusterProcedures(&client);
+        with_disk_warnings(&client, procedures.set_members(role, &voters, show_wait)).await?;
     }
     let members = super::health::current_members(&client, role, cluster.timeout).await?;
     print(format_members(&client, role, &members, json))
@@ -93,7 +95,8 @@ pub async fn replace(args: ReplaceArgs) -> CliResult {
     let client = local.connect(cluster.timeout).await?;
     client.add_to_registry(&local.document.config);
     let mut site = LocalReplacement { local, client: &client, old: &old, timeout: cluster.timeout };
-    let new = ClusterProcedures(&client).replace(old.role, old.id, &mut site).await?;
+    let procedures = ClusterProcedures(&client);
+    let new = with_disk_warnings(&client, procedures.replace(old.role, old.id, &mut site)).await?;
     print(match new.and_then(|new| site.local.document.config.nodes.get(&new)) {
         Some(new) => format!("{} has replaced {}\n", new.name, old.name),
         None => format!("{} is no longer a member of {}\n", old.name, old.role),

@@ -21,7 +21,7 @@ use clap::{Parser, Subcommand};
 use members::{MembersArgs, ReplaceArgs, members, replace};
 use requests::{STATUS_TIMEOUT, stop_by_request};
 use rustix::process::Signal;
-use server::internal::ClusterReport;
+use server::internal::{ClusterReport, disk_problems};
 use server::{DataDir, NodeConfig, format_details, names, processes};
 use shards::{JoinArgs, LeaveArgs, MoveArgs, join, leave, move_shard};
 use std::path::Path;
@@ -167,10 +167,12 @@ async fn status(StatusArgs { node, json, cluster }: &StatusArgs) -> CliResult {
     if let Some(local) = &local {
         client.add_to_registry(&local.document.config);
     }
-    let mut report = ClusterReport::ask(&client, STATUS_TIMEOUT.min(cluster.timeout)).await;
+    let report = ClusterReport::ask(&client, STATUS_TIMEOUT.min(cluster.timeout));
+    let (mut report, mut disks) = futures::future::join(report, disk_problems(&client)).await;
     if let Some(node) = node {
         let chosen = find_node(&client, node, cluster.timeout).await?;
         report.nodes.retain(|(info, _)| info.id == chosen.id);
+        disks.retain(|(id, _)| *id == chosen.id);
     }
     let nodes = &report.nodes;
     if *json {
@@ -191,6 +193,9 @@ async fn status(StatusArgs { node, json, cluster }: &StatusArgs) -> CliResult {
     }
     if node.is_none() && !json {
         health::warn_about_all(nodes, &report.states);
+    }
+    if !json {
+        disks.iter().for_each(|(_, problem)| userio::errln!("warning: {problem}"));
     }
     match nodes.iter().any(|(_, status)| status.is_some()) {
         true => Ok(()),

@@ -2,6 +2,7 @@
 //! shards have moved. If a command is interrupted, the groups continue.
 
 use super::requests::sync_registries;
+use crate::commands::disks::with_disk_warnings;
 use crate::commands::local::{LocalCluster, add_nodes, group_node_names};
 use crate::commands::progress::{WaitLines, note};
 use crate::commands::target::{ClusterArgs, parse_group};
@@ -82,7 +83,8 @@ pub async fn join(args: &JoinArgs) -> CliResult {
         None if !is_known(&client, group) => return Err(unknown_group(group)),
         None => {}
     }
-    let config = ClusterProcedures(&client).begin_join(group, args.force).await?;
+    let procedures = ClusterProcedures(&client);
+    let config = with_disk_warnings(&client, procedures.begin_join(group, args.force)).await?;
     change.wait(&client, (goal, group), config).await?;
     let state = if change.no_wait { "is joining" } else { "has joined" };
     change.report(&format!("{group} {state}"), config)
@@ -130,7 +132,9 @@ fn unknown_group(group: GroupId) -> CliError {
 
 pub async fn leave(LeaveArgs { group, force, change }: &LeaveArgs) -> CliResult {
     let (client, _) = change.cluster.connect().await?;
-    let (config, has_successor) = ClusterProcedures(&client).begin_leave(*group, *force).await?;
+    let procedures = ClusterProcedures(&client);
+    let (config, has_successor) =
+        with_disk_warnings(&client, procedures.begin_leave(*group, *force)).await?;
     if has_successor {
         change.wait(&client, (HandoverGoal::Left(*group), *group), config).await?;
     } else {
@@ -151,7 +155,8 @@ pub async fn leave(LeaveArgs { group, force, change }: &LeaveArgs) -> CliResult 
 pub async fn move_shard(MoveArgs { shard, group, force, change }: &MoveArgs) -> CliResult {
     let (client, _) = change.cluster.connect().await?;
     let shard = ShardId(*shard);
-    let config = ClusterProcedures(&client).begin_move(shard, *group, *force).await?;
+    let procedures = ClusterProcedures(&client);
+    let config = with_disk_warnings(&client, procedures.begin_move(shard, *group, *force)).await?;
     change.wait(&client, (HandoverGoal::Moved(shard), *group), config).await?;
     change.report(&format!("{shard} is assigned to {group}"), config)
 }
@@ -167,7 +172,9 @@ impl HandoverArgs {
             return Ok(());
         }
         let mut lines = WaitLines::start();
-        Ok(ClusterProcedures(client).finish_handover(goal, config, |it| lines.show(it)).await?)
+        let procedures = ClusterProcedures(client);
+        with_disk_warnings(client, procedures.finish_handover(goal, config, |it| lines.show(it)))
+            .await
     }
 
     fn report(&self, change: &str, config: ConfigNum) -> CliResult {

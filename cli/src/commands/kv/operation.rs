@@ -1,5 +1,6 @@
 //! The operations on keys, which `shardlab kv` and its shell share.
 
+use crate::commands::disks::with_disk_warnings;
 use crate::commands::key_format::KeyFormat;
 use crate::commands::value::{InputValues, ValueArgs};
 use crate::commands::{CliError, positive_duration, print};
@@ -7,6 +8,7 @@ use bytes::Bytes;
 use clap::{Parser, Subcommand};
 use serde_json::json;
 use server::client::{CasResult, Client, ClientError, Consistency};
+use server::internal::explain_refusal;
 use server::json_text;
 use server::key_text::{escape, json_line, show};
 use shardlab::kvraft::Expect;
@@ -152,10 +154,26 @@ impl KvOperation {
 pub async fn execute(
     client: &Client,
     operation: KvOperation,
-    InputValues { value, expected }: InputValues,
+    values: InputValues,
     format: KeyFormat,
 ) -> Result<Vec<Bytes>, CliError> {
     let key = format.parse(operation.key().unwrap_or_default())?;
+    let executing = execute_on(client, key.clone(), operation, values, format);
+    match with_disk_warnings(client, executing).await {
+        Err(error) if error == CliError::no_room() => {
+            Err(CliError::failed(format!("not executed: {}", explain_refusal(client, &key).await)))
+        }
+        result => result,
+    }
+}
+
+async fn execute_on(
+    client: &Client,
+    key: Bytes,
+    operation: KvOperation,
+    InputValues { value, expected }: InputValues,
+    format: KeyFormat,
+) -> Result<Vec<Bytes>, CliError> {
     let json = format.json;
     let written = |version: u64| {
         print(match json {

@@ -8,12 +8,13 @@ use super::overview::{
 use super::warnings::{describe_drains, overall_health, summarize, warnings};
 use crate::client::Client;
 use crate::cluster::config::NodeRole;
+use crate::cluster::disks::is_low_on_space;
 use crate::cluster::health::GroupHealth;
 use crate::cluster::load::{HISTORY, Latencies, LoadReport, RECENT, SLICE};
 use crate::cluster::registry::NodeInfo;
 use crate::cluster::room::{NodeRooms, ask_for_rooms};
 use crate::cluster::status::{ServiceStatus, Status};
-use futures::future::join3;
+use futures::future::{join, join3};
 use labrpc::NodeId;
 use shardlab::operations::{DrainState, DrainStates};
 use shardlab::shardmaster::{GroupId, ShardConfig, ShardId, shard_of};
@@ -48,6 +49,8 @@ pub(super) struct Replies {
 #[derive(Debug, Default)]
 pub struct Collector {
     rooms: NodeRooms,
+    /// A sentence for each disk that has stalled.
+    stalls: Vec<String>,
     /// The last status of each node, and the number of rounds that the node has missed since then.
     statuses: BTreeMap<NodeId, (u32, Status)>,
     /// The last configuration. The controller may be down.
@@ -76,7 +79,11 @@ impl Collector {
             false => DrainStates::new(),
         };
         let running = Vec::from_iter(nodes.iter().filter(|it| it.1.is_some()).map(|it| it.0.id));
-        self.rooms = ask_for_rooms(&client.env(), running, REPLY_TIMEOUT).await;
+        let env = client.env();
+        let (rooms, disks) =
+            join(ask_for_rooms(&env, running, REPLY_TIMEOUT), client.disk_reports()).await;
+        self.rooms = rooms;
+        self.stalls = disks.iter().filter_map(|(_, disk)| Some(disk.stall()? + ".")).collect();
         let cluster = client.cluster_id();
         self.update(start, Replies { cluster, nodes, down, loads, config, drains })
     }
@@ -114,7 +121,7 @@ impl Collector {
         let is_needed = |role| drains.get(&role) != Some(&DrainState::Drained);
         let replies = Vec::from_iter(replies.into_iter().filter(|it| is_needed(it.role)));
         let needed = Vec::from_iter(groups.iter().filter(|it| is_needed(it.role)).cloned());
-        let warnings = warnings(&replies, &needed, &shards);
+        let warnings = warnings(&replies, &needed, &shards, &self.stalls);
         Overview {
             cluster: cluster.to_string(),
             health: overall_health(&warnings),
@@ -265,10 +272,9 @@ impl GroupHealth {
     }
 }
 
-/// Whether less than a twentieth of the disk is left for data.
 fn has_full_disk(status: &Status, rooms: &NodeRooms) -> bool {
     let room = rooms.get(&status.id).copied();
-    status.disk_space.is_some_and(|space| room.unwrap_or(space.free) < space.total / 20)
+    status.disk_space.is_some_and(|space| is_low_on_space(room.unwrap_or(space.free), space.total))
 }
 
 /// Converts a count in some slices to a rate with one decimal place.

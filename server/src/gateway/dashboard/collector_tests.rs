@@ -122,7 +122,7 @@ fn node(role: NodeRole, nth: u32) -> (NodeInfo, Option<Status>) {
         accepted_by: Vec::new(),
         service: Some(service),
         counters: NodeCounters::default(),
-        disk_space: Some(DiskSpace { free: 90, total: 100 }),
+        disk_space: Some(DiskSpace { free: 24 << 30, total: 1 << 40 }),
     };
     (info, Some(status))
 }
@@ -152,7 +152,7 @@ fn a_nearly_full_disk_causes_a_warning() {
     cluster.change("g1-2", |status| {
         status.as_mut().unwrap().disk_space = Some(DiskSpace { free: 1, total: 100 })
     });
-    assert_eq!(texts(&cluster.next()), ["g1-2 has a disk that is nearly full."]);
+    assert_eq!(texts(&cluster.next()), ["g1-2 is low on disk space."]);
 }
 
 #[test]

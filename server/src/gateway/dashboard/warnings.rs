@@ -18,6 +18,7 @@ pub(super) fn warnings(
     replies: &[GroupHealth],
     groups: &[GroupOverview],
     shards: &[ShardOverview],
+    stalls: &[String],
 ) -> Vec<Warning> {
     let mut warnings: Vec<Warning> = replies.iter().filter_map(without_leader).collect();
     if !shards.is_empty() && shards.iter().all(|shard| shard.state == ShardState::Unassigned) {
@@ -26,6 +27,8 @@ pub(super) fn warnings(
             text: "No group owns a shard, so no key can be read or written.".into(),
         });
     }
+    warnings
+        .extend(stalls.iter().map(|text| Warning { health: Health::Warning, text: text.clone() }));
     let cut_off = replies.iter().flat_map(|it| it.statuses().filter(|node| it.is_cut_off(node)));
     let cut_off: Vec<&str> = cut_off.map(|status| &*status.name).collect();
     let mut lagging = with_condition(groups, NodeCondition::Lagging);
@@ -40,8 +43,8 @@ pub(super) fn warnings(
         ),
         (
             with_condition(groups, NodeCondition::DiskNearlyFull),
-            "has a disk that is nearly full.",
-            "have disks that are nearly full.",
+            "is low on disk space.",
+            "are low on disk space.",
         ),
     ];
     for (names, one, several) in conditions {

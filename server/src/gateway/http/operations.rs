@@ -134,7 +134,11 @@ pub async fn write(
         let _turn = context.turns.wait(group).await?;
         execute(&context.client, interface, &op, token).await
     };
-    observe(context, interface, name, Some(&op.key), pin!(writing)).await
+    let written = observe(context, interface, name, Some(&op.key), pin!(writing)).await;
+    match written {
+        Ok(validators) => Ok(validators),
+        Err(problem) => Err(Box::pin(problem.naming_disks(&context.client, &op.key)).await),
+    }
 }
 
 /// Whether the next request of a program may reach a node of release 6f36aba7.

@@ -1,6 +1,7 @@
 //! Errors as problem details (RFC 9457).
 
-use crate::client::{ClientError, WatchError};
+use crate::client::disks::explain_refusal;
+use crate::client::{Client, ClientError, WatchError};
 pub use crate::key_text::json_line;
 use axum::http::header::{ALLOW, CONNECTION, CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
@@ -79,6 +80,14 @@ impl Problem {
     pub fn no_room() -> Problem {
         let detail = format!("not executed: {}", kvapi::internal::NO_ROOM);
         Problem::refused(StatusCode::INSUFFICIENT_STORAGE, detail)
+    }
+
+    /// Adds the disks that are full to a refusal for lack of space.
+    pub(crate) async fn naming_disks(self, client: &Client, key: &[u8]) -> Problem {
+        if self.status != StatusCode::INSUFFICIENT_STORAGE {
+            return self;
+        }
+        Problem { detail: format!("not executed: {}", explain_refusal(client, key).await), ..self }
     }
 
     pub fn unavailable(detail: impl Into<String>) -> Problem {

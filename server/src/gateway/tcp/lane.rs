@@ -8,6 +8,7 @@
 //! fail: the lane never sends them again.
 
 use super::observer::RequestObserver;
+use crate::client::disks::explain_refusal;
 use crate::client::{Client, ClientError};
 use futures::FutureExt;
 use kvapi::internal::Transaction;
@@ -128,6 +129,7 @@ impl Lane {
                 arrivals,
                 waiting: VecDeque::new(),
                 next_batch_len: usize::MAX,
+                out_of_space: BackendError::no_room(),
                 bytes,
                 timeout,
             },
@@ -164,6 +166,8 @@ pub struct LaneBacklog {
     waiting: VecDeque<QueuedTxn>,
     /// The most transactions in the next batch.
     next_batch_len: usize,
+    /// The error for the latest refusal for lack of disk space.
+    out_of_space: BackendError,
     bytes: Arc<QueuedBytes>,
     timeout: Duration,
 }
@@ -196,6 +200,11 @@ impl LaneBacklog {
                 Ok(replies)
             };
             let result = executing.await;
+            if matches!(&result, Err(ClientError::TooLarge(it)) if it.is_lack_of_room()) {
+                let op = self.waiting.iter().find_map(|queued| queued.submission.txn.ops.first());
+                let key = op.map(|op| op.key.clone()).unwrap_or_default();
+                self.out_of_space = BackendError::NotExecuted(explain_refusal(client, &key).await);
+            }
             self.finish_batch(sent, result, &observer);
         }
     }
@@ -253,7 +262,8 @@ impl LaneBacklog {
         batch.sort_by_key(|queued| !adds(queued));
         let refused = batch.partition_point(adds);
         self.next_batch_len = if refused < sent { sent - refused } else { usize::MAX };
-        self.answer(refused, observer, |_| Err(BackendError::no_room()));
+        let error = self.out_of_space.clone();
+        self.answer(refused, observer, |_| Err(error.clone()));
     }
 
     /// Removes the first `count` transactions, and gives each one its result.
