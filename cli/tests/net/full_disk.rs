@@ -313,3 +313,27 @@ fn no_node_leaves_a_ring_that_lacks_room_for_its_keys() {
     assert!(error.lines().any(|line| line.starts_with("waiting") && names_them(line)), "{error}");
     store.sandbox.stop(store.up, "-TERM");
 }
+
+/// The log is on the same disk, so the node cannot write its error there.
+#[test]
+fn a_start_on_a_full_disk_names_the_cause() {
+    let mut sandbox = Sandbox::new("full-start");
+    let disk = SmallDisk::mount_with_size(&sandbox.root, 4 * DISK);
+    let Ok(disk) = disk.inspect_err(|why| skip(&format!("no loop mount: {why}"))) else { return };
+    let up = args("cluster up --groups 1 --replicas 1 --dir data/d");
+    let first = sandbox.start_cluster(&up, "up");
+    sandbox.stop(first, "-TERM");
+    for node in ["m1", "g1-1"] {
+        // Without these files, the node has no block that it could reuse.
+        for file in ["log", "pid"] {
+            fs::write(sandbox.root.join("data/d").join(node).join(file), "").unwrap();
+        }
+    }
+    disk.fill();
+    let (code, error) = sandbox.run_err(&up);
+    let expected = "m1 did not start: its disk is full (`data/d/m1` has ";
+    assert!(code == 1 && error.contains(expected), "{code} {error}");
+    disk.free();
+    let second = sandbox.start_cluster(&up, "up-again");
+    sandbox.stop(second, "-TERM");
+}

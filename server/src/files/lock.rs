@@ -38,8 +38,15 @@ pub enum DataDirError {
     NoDisk { path: PathBuf },
     #[error("the node is already running: process {pid} has locked the data directory `{}`", .path.display())]
     Locked { path: PathBuf, pid: String },
-    #[error("cannot use `{}`: {error}; the data directory must be writable", .path.display())]
+    #[error("cannot use `{}`: {error}; {}", .path.display(), advice(.error))]
     Io { path: PathBuf, error: io::Error },
+}
+
+fn advice(error: &io::Error) -> &'static str {
+    match error.kind() {
+        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => "free up space on its disk",
+        _ => "the data directory must be writable",
+    }
 }
 
 /// Returns the process id of the node that has locked a data directory, or `None` if no node has.

@@ -5,6 +5,7 @@
 
 use crate::commands::CliError;
 use crate::commands::progress::note;
+use bytesize::ByteSize;
 use labrpc::net::create_dir_durably;
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
@@ -19,6 +20,8 @@ use std::time::{Duration, Instant};
 pub const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How much of a log to search for the last error, in bytes.
 const LOG_TAIL: u64 = 8 << 10;
+/// With less free space than this, a node may be unable to start or to log why.
+const START_BYTES: u64 = 16 << 10;
 /// The file that `up` locks. It contains the process id of that command.
 const UP_LOCK: &str = "up";
 
@@ -202,8 +205,12 @@ pub fn describe_stopped(nodes: usize) -> String {
 
 /// The end of a message about a node that is down: the error with which the node exited, and the
 /// path of its log. The paths in the error are relative to the data directory. Empty if there is no
-/// log.
+/// log and the disk has space.
 pub fn last_error(data_dir: &Path) -> String {
+    // On a full disk, the node cannot log its error, and the last one may be from an earlier run.
+    if let Some(shortage) = describe_full_disk(data_dir) {
+        return format!(": {shortage}");
+    }
     let path = data_dir.join("log");
     let Ok(log) = tail(&path) else { return String::new() };
     // A node prints its error last.
@@ -211,6 +218,25 @@ pub fn last_error(data_dir: &Path) -> String {
     let error = error.map(|error| error.replace(&format!("{}/", data_dir.display()), ""));
     let reason = error.map_or(String::new(), |error| format!(": {error}"));
     format!("{reason} (see `{}`)", path.display())
+}
+
+/// `None` unless the disk is too full for the small files that a node writes when it starts.
+fn describe_full_disk(data_dir: &Path) -> Option<String> {
+    let found = rustix::fs::statvfs(data_dir).ok()?;
+    let free = found.f_bavail.saturating_mul(found.f_frsize);
+    // Some file systems report no size, or no number of inodes.
+    let left = if found.f_blocks > 0 && free < START_BYTES {
+        format!("{} free", ByteSize(free))
+    } else if found.f_files > 0 && found.f_favail == 0 {
+        "no free inodes".into()
+    } else {
+        return None;
+    };
+    Some(format!(
+        "its disk is full (`{}` has {left}): free up space without deleting the node's files, and \
+         start it again",
+        data_dir.display()
+    ))
 }
 
 fn tail(path: &Path) -> io::Result<String> {
