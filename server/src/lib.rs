@@ -62,6 +62,7 @@ pub mod internal {
     pub use crate::backup::recovering::save_survivors;
     pub use crate::client::disks::{disk_problems, explain_refusal, urgent_disk_problems};
     pub use crate::client::report::ClusterReport;
+    pub use crate::cluster::certificate_authority::provide_certificate;
     pub use crate::cluster::file::ClusterDocument;
     pub use crate::cluster::room::{NodeRooms, ask_for_rooms};
     pub use crate::node::exposure::PortExposure;

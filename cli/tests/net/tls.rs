@@ -153,3 +153,29 @@ fn certificates_identify_nodes_across_restarts_and_joins() {
     let (code, error) = run_to_exit(&mut sandbox, &["cluster", "up", "--tls", "--dir", "data"]);
     assert!(code == Some(2) && error.contains("was created without --tls"), "{error}");
 }
+
+#[test]
+fn after_a_ca_rotation_a_replacement_asks_for_a_certificate_and_uses_it() {
+    let mut sandbox = Sandbox::new("rotated-ca");
+    let up = start(&mut sandbox);
+    sandbox.stop(up, "-TERM");
+    let tls = sandbox.root.join("data/tls");
+    let old_key = fs::read(tls.join("ca.key")).unwrap();
+    let mut config = ClusterConfig::load(&sandbox.root.join("data/cluster.toml")).unwrap();
+    let new_ca = CertificateAuthority::create(&mut config, &tls).unwrap();
+    config.nodes.values().for_each(|node| new_ca.sign_node(&config, node).unwrap());
+    fs::write(tls.join("ca.key"), old_key).unwrap();
+    start(&mut sandbox);
+
+    let saved = sandbox.read("data/cluster.toml");
+    let replace = args("cluster replace g1-2 --timeout 60s --dir data");
+    let (code, error) = sandbox.run_err(&replace);
+    let advice = "create `data/tls/g1-3.pem` and `data/tls/g1-3.key` for the DNS name node-103.";
+    assert!(code == 1 && error.contains(advice), "{code} {error}");
+    assert_eq!(sandbox.read("data/cluster.toml"), saved);
+    assert_eq!(sandbox.status_rows("data").len(), 4);
+
+    config.add_named("g1-3", "127.0.0.1:1", sandbox.root.join("unused"), true).unwrap();
+    new_ca.sign_node(&config, config.find("g1-3").unwrap()).unwrap();
+    assert_eq!(sandbox.run_ok(&replace), "g1-3 is running\ng1-3 has replaced g1-2\n");
+}

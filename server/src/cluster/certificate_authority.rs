@@ -16,12 +16,14 @@
 //! create a new cluster or use an external CA.
 
 use super::config::{ClusterConfig, NodeConfig};
-use labrpc::net::{TlsFiles, certificate_name};
+use labrpc::NodeId;
+use labrpc::net::internal::check_certificate;
+use labrpc::net::{Tls, TlsFiles, certificate_name};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose,
 };
-use std::fs::DirBuilder;
+use std::fs::{self, DirBuilder};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
@@ -42,8 +44,7 @@ pub struct CertificateAuthority {
 #[derive(Debug, thiserror::Error)]
 pub enum CertificateError {
     #[error(
-        "cannot use the CA key `{}`: {reason}; restore the key, or sign certificates for new nodes \
-         yourself",
+        "cannot use the CA key `{}`: {reason}",
         .path.display()
     )]
     Key { path: PathBuf, reason: String },
@@ -88,12 +89,20 @@ impl CertificateAuthority {
     /// [`CertificateError::Key`] if the key is not on this machine or is invalid.
     pub fn load(cluster: &ClusterConfig) -> Result<Option<CertificateAuthority>, CertificateError> {
         let Some(files) = &cluster.tls else { return Ok(None) };
-        let path = ca_key_path(files);
-        let key = text::read(&path, TextLimits::SMALL).map_err(|error| error.to_string());
-        let key = key.and_then(|pem| KeyPair::from_pem(&pem).map_err(|error| error.to_string()));
-        let key = key.map_err(|reason| CertificateError::Key { path, reason })?;
-        let issuer = Issuer::new(ca_params(cluster.cluster), key);
-        Ok(Some(CertificateAuthority { issuer, cluster: cluster.cluster }))
+        let loaded = CertificateAuthority::read(cluster.cluster, files);
+        loaded.map(Some).map_err(|problem| CertificateError::Key {
+            path: ca_key_path(files),
+            reason: format!(
+                "{problem}; restore the key, or sign certificates for new nodes yourself"
+            ),
+        })
+    }
+
+    fn read(cluster: u64, files: &TlsFiles) -> Result<CertificateAuthority, String> {
+        let pem =
+            text::read(&ca_key_path(files), TextLimits::SMALL).map_err(|it| it.to_string())?;
+        let key = KeyPair::from_pem(&pem).map_err(|error| error.to_string())?;
+        Ok(CertificateAuthority { issuer: Issuer::new(ca_params(cluster), key), cluster })
     }
 
     /// Creates a key and a signed certificate for a node, in the files that the configuration
@@ -116,7 +125,15 @@ impl CertificateAuthority {
         name: &str,
         dns: Option<String>,
     ) -> Result<(), CertificateError> {
-        let Some(files) = cluster.tls_files(name) else { return Ok(()) };
+        cluster.tls_files(name).map_or(Ok(()), |files| self.sign_into(&files, name, dns))
+    }
+
+    fn sign_into(
+        &self,
+        files: &TlsFiles,
+        name: &str,
+        dns: Option<String>,
+    ) -> Result<(), CertificateError> {
         let mut usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
         if dns.is_some() {
             usages.push(ExtendedKeyUsagePurpose::ServerAuth);
@@ -131,6 +148,48 @@ impl CertificateAuthority {
         write(&files.cert, &certificate.pem(), 0o644)?;
         write(&files.key, &key.serialize_pem(), 0o600)
     }
+}
+
+/// Makes sure that a new node has a certificate that its peers accept, if the cluster uses TLS.
+/// Keeps one that the operator has provided, and otherwise signs one.
+///
+/// # Errors
+/// [`CertificateError::Key`] if the CA's key is missing, or no longer trusted after a CA rotation.
+/// No file has changed then.
+pub fn provide_certificate(
+    cluster: &ClusterConfig,
+    name: &str,
+    node: NodeId,
+) -> Result<(), CertificateError> {
+    let Some(files) = cluster.tls_files(name) else { return Ok(()) };
+    let check = |files: &TlsFiles| check_certificate(&Tls::load(files)?, cluster.cluster, node);
+    let Err(rejection) = check(&files) else { return Ok(()) };
+    let dns = certificate_name(cluster.cluster, node);
+    let cannot_sign = |problem: String| {
+        let [cert, key] = [&files.cert, &files.key].map(|path| path.display());
+        let existing = if files.cert.exists() { format!(" ({rejection})") } else { String::new() };
+        let reason = format!(
+            "{problem}; use your CA to create `{cert}` and `{key}` for the DNS name {dns}, and \
+             repeat the command{existing}"
+        );
+        CertificateError::Key { path: ca_key_path(&files), reason }
+    };
+    let authority = CertificateAuthority::read(cluster.cluster, &files).map_err(cannot_sign)?;
+    let temporary = TlsFiles {
+        ca: files.ca.clone(),
+        cert: files.cert.with_extension("cert.tmp"),
+        key: files.key.with_extension("key.tmp"),
+    };
+    authority.sign_into(&temporary, name, Some(dns.clone()))?;
+    let is_trusted = check(&temporary).is_ok();
+    for path in [temporary.cert, temporary.key] {
+        fs::remove_file(&path).map_err(|error| CertificateError::Write { path, error })?;
+    }
+    if !is_trusted {
+        let ca = files.ca.display();
+        return Err(cannot_sign(format!("a certificate signed with it is not valid under `{ca}`")));
+    }
+    authority.sign_into(&files, name, Some(dns))
 }
 
 fn new_key() -> KeyPair {

@@ -2,12 +2,14 @@
 //! its fields, so it cannot gain these.
 
 use super::file::{PAGE, RING_FILE, RingFile};
-use crate::cluster::certificate_authority::{CLIENT, CertificateAuthority, CertificateError};
+use crate::cluster::certificate_authority::{
+    CLIENT, CertificateAuthority, CertificateError, provide_certificate,
+};
 use crate::cluster::file::TomlTls;
 use crate::files::{ConfigError, parse_toml};
 use crate::{ClusterConfig, StorageConfig};
 use labrpc::NodeId;
-use labrpc::net::{FIRST_CLIENT, TlsFiles, certificate_name};
+use labrpc::net::{FIRST_CLIENT, TlsFiles};
 use serde::{Deserialize, Serialize};
 use shardlab::internal::BugId;
 use std::path::Path;
@@ -104,9 +106,7 @@ impl RingSettings {
     /// # Errors
     /// [`CertificateError`].
     pub fn sign_node(&self, file: &RingFile, id: NodeId) -> Result<(), CertificateError> {
-        let (paths, name) = (self.as_cluster(file), Some(certificate_name(file.ring, id)));
-        let authority = CertificateAuthority::load(&paths)?;
-        authority.map_or(Ok(()), |it| it.sign(&paths, &id.to_string(), name))
+        provide_certificate(&self.as_cluster(file), &id.to_string(), id)
     }
 
     /// The certificate files of a node or a client, if the ring uses TLS.

@@ -3,8 +3,8 @@
 use super::ports::LocalPorts;
 use crate::commands::{CliError, CliResult};
 use server::client::{Client, ClientOptions};
-use server::internal::ClusterDocument;
-use server::{CertificateAuthority, ClusterConfig, DataDir, NodeConfig, hosts, processes};
+use server::internal::{ClusterDocument, provide_certificate};
+use server::{ClusterConfig, DataDir, NodeConfig, hosts, processes};
 use shardlab::shardmaster::GroupId;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -97,15 +97,14 @@ pub fn add_nodes(
     names: &[String],
     joins: bool,
 ) -> CliResult {
-    let authority = CertificateAuthority::load(config).map_err(CliError::failed)?;
     let mut ports = LocalPorts::of(config, grpc);
     for name in names {
         config
             .add_named(name, &ports.any_on(host)?, dir.join(name), joins)
             .map_err(CliError::usage)?;
         ports.serve_like_the_others(config, grpc, name)?;
-        if let (Some(authority), Some(node)) = (&authority, config.find(name)) {
-            authority.sign_node(config, node).map_err(CliError::failed)?;
+        if let Some(node) = config.find(name) {
+            provide_certificate(config, name, node.id).map_err(CliError::failed)?;
         }
     }
     Ok(())
