@@ -105,7 +105,7 @@ fn an_admin_kills_a_node_restarts_it_and_moves_a_shard_in_a_browser() {
     browser.resize(1_280, 1_400);
     browser.open(&format!("http://127.0.0.1:{}/", cluster.port + 1));
     let is_healthy = "document.querySelector('#summary').textContent === \
-                      'All 3 groups have a leader. Every replica is up to date.'";
+                      'The controller and both groups have leaders. Every replica is up to date.'";
     browser.wait_for(is_healthy);
 
     let unlock = "document.querySelector('#unlock').click();

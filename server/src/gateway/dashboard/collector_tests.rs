@@ -140,10 +140,27 @@ fn a_healthy_cluster_has_no_warnings() {
     let overview = FakeCluster::new().next();
     assert_eq!(overview.health, Health::Good, "{:?}", texts(&overview));
     assert!(texts(&overview).is_empty());
-    assert_eq!(overview.summary, "All 3 groups have a leader. Every replica is up to date.");
+    assert_eq!(
+        overview.summary,
+        "The controller and both groups have leaders. Every replica is up to date."
+    );
     assert_eq!(overview.groups[1].leader.as_deref(), Some("g1-1"));
     assert_eq!(shard_states(&overview), [ShardState::Served; SHARDS as usize]);
     assert_eq!(overview.shards[3].keys, Some(30));
+}
+
+#[test]
+fn the_summary_does_not_count_the_controller_as_a_group() {
+    let mut cluster = FakeCluster::new();
+    for (leader, expected) in [
+        ("m1", "The controller has no leader. 1 node"),
+        ("g1-1", "The controller has no leader. 1 of 2 groups has no leader. 2 nodes"),
+    ] {
+        cluster.kill(leader);
+        cluster.next();
+        let summary = cluster.next().summary;
+        assert!(summary.starts_with(expected), "{summary}");
+    }
 }
 
 #[test]
@@ -164,7 +181,10 @@ fn a_node_is_down_after_two_missed_replies() {
     let overview = cluster.next();
     assert_eq!(overview.health, Health::Warning);
     assert_eq!(texts(&overview), ["g1-3 does not reply."]);
-    assert_eq!(overview.summary, "All 3 groups have a leader. 1 node does not reply.");
+    assert_eq!(
+        overview.summary,
+        "The controller and both groups have leaders. 1 node does not reply."
+    );
     assert_eq!(overview.groups[1].nodes[2].condition, NodeCondition::Down);
 }
 
@@ -210,10 +230,11 @@ fn the_leader_with_the_highest_term_counts() {
 fn two_rounds_show_a_lag_and_a_node_that_is_known_to_be_down() {
     let mut cluster = FakeCluster::new();
     cluster.commit("g1-3", 7);
-    assert_eq!(cluster.next().summary, "All 3 groups have a leader.");
+    assert_eq!(cluster.next().summary, "The controller and both groups have leaders.");
     cluster.kill("g2-3");
     cluster.replies.down.insert(NodeId(203));
-    let summary = "All 3 groups have a leader. 1 node does not reply. 1 replica lags.";
+    let summary =
+        "The controller and both groups have leaders. 1 node does not reply. 1 replica lags.";
     assert_eq!(cluster.next().summary, summary);
 }
 
@@ -235,7 +256,7 @@ fn a_replica_lags_only_if_old_entries_are_missing() {
     }
     cluster.commit("g1-2", 10_050);
     let overview = cluster.next();
-    assert_eq!(overview.summary, "All 3 groups have a leader. 1 replica lags.");
+    assert_eq!(overview.summary, "The controller and both groups have leaders. 1 replica lags.");
     let third = overview.groups[1].nodes[2].log.expect("the node is running");
     assert_eq!((third.applied, third.lag), (4_050, 6_000));
 }

@@ -74,11 +74,7 @@ pub(super) fn summarize(
     let down = with_condition(groups, NodeCondition::Down).len();
     let lagging = with_condition(groups, NodeCondition::Lagging).len();
     let moving = shards.iter().filter(|shard| shard.state == ShardState::Moving).count();
-    let mut sentences = vec![match (groups.len(), leaderless) {
-        (total, 0) => format!("All {total} groups have a leader."),
-        (total, 1) => format!("1 of {total} groups has no leader."),
-        (total, several) => format!("{several} of {total} groups have no leader."),
-    }];
+    let mut sentences = vec![describe_leaders(groups)];
     for (count, one, several) in [
         (down, "node does not reply", "nodes do not reply"),
         (lagging, "replica lags", "replicas lag"),
@@ -95,6 +91,25 @@ pub(super) fn summarize(
         sentences.push("Every replica is up to date.".into());
     }
     sentences.join(" ")
+}
+
+/// The controller has a leader too, but is not one of the groups.
+fn describe_leaders(all: &[GroupOverview]) -> String {
+    let (controller, groups): (Vec<_>, Vec<_>) =
+        all.iter().partition(|it| it.role == NodeRole::Controller);
+    let is_controller_led = controller.iter().all(|it| it.leader.is_some());
+    let leaderless = groups.iter().filter(|it| it.leader.is_none()).count();
+    let of_controller = if is_controller_led { "" } else { "The controller has no leader. " };
+    match (groups.len(), leaderless) {
+        (_, 0) if !is_controller_led => of_controller.trim_end().into(),
+        (0, _) => "The controller has a leader.".into(),
+        (1, 0) => "The controller and the group have leaders.".into(),
+        (2, 0) => "The controller and both groups have leaders.".into(),
+        (total, 0) => format!("The controller and all {total} groups have leaders."),
+        (1, _) => format!("{of_controller}The group has no leader."),
+        (total, 1) => format!("{of_controller}1 of {total} groups has no leader."),
+        (total, several) => format!("{of_controller}{several} of {total} groups have no leader."),
+    }
 }
 
 /// A further sentence of the summary for each group that is not in the configuration.
