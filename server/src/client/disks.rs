@@ -18,7 +18,7 @@ const REPORT_LIFETIME: Duration = Duration::from_secs(1);
 type DiskReports = Vec<(NodeInfo, DiskReport)>;
 
 /// The latest reports, and when they arrived.
-pub(super) type RecentDiskReports = tokio::sync::Mutex<Option<(Time, DiskReports)>>;
+pub(super) type RecentDiskReports = futures::lock::Mutex<Option<(Time, DiskReports)>>;
 
 impl Client {
     /// The reports of the nodes that reply. Waits for no node that is known to be down.
