@@ -99,6 +99,14 @@ impl BugId {
             && pipelines::ROWS.iter().any(|row| row.name == name)
     }
 
+    /// Whether the bug is in the client that a command or a gateway uses, and not in a server.
+    pub fn is_of_client_procedures(self) -> bool {
+        let name = self.name();
+        ![procedures::EARLIER_REPLY_COUNTS_AS_ALIVE, procedures::ROLLOUT_SKIPS_SILENT_NODE]
+            .contains(&name)
+            && procedures::ROWS.iter().any(|row| row.name == name)
+    }
+
     /// Whether the bug is one of the ring, and not of Raft or a service on it.
     pub fn is_of_ring(self) -> bool {
         matches!(self, BugId::Ring(_) | BugId::Named(NamedBug { suite: "ring", .. }))

@@ -41,9 +41,9 @@ impl PlantedBug {
     }
 }
 
-/// Whether a bug has an effect in nodes. The others are bugs of the ring, of clients, of
-/// connections, or of scans
-/// and updates in the key/value store without shards, which nodes do not run.
+/// Whether a bug has an effect in nodes. The others are bugs of the ring, of clients and
+/// commands, of connections, or of scans and updates in the key/value store without shards, which
+/// nodes do not run.
 #[cfg(feature = "zoo")]
 fn affects_nodes(bug: BugId) -> bool {
     use shardlab::rsm::Bug::*;
@@ -51,7 +51,7 @@ fn affects_nodes(bug: BugId) -> bool {
         BugId::Service(RetryNewSeq | EvictionMeansFailure | UpdateCreatesKey) => false,
         BugId::Service(ScanExceedsLimit | FullScanSaysMore | ScanSkipsPrefixKey) => false,
         BugId::Service(ScanRepeatsLastKey | ScanEndOverflows) => false,
-        BugId::Named(_) if bug.is_of_connections() => false,
+        BugId::Named(_) if bug.is_of_connections() || bug.is_of_client_procedures() => false,
         _ => !bug.is_of_ring() && bug.name() != "short-page-merged",
     }
 }
@@ -80,7 +80,14 @@ mod tests {
             let bug = name.parse::<PlantedBug>().unwrap();
             assert!(PlantedBug::tuning(Some(bug)).plants(name), "{name}");
         }
-        for name in ["retry-new-seq", "short-page-merged", "old-copy-trusted", "none"] {
+        for name in [
+            "retry-new-seq",
+            "short-page-merged",
+            "old-copy-trusted",
+            "restore-skips-last-shard",
+            "watch-skips-to-latest",
+            "none",
+        ] {
             assert!(name.parse::<PlantedBug>().is_err(), "{name}");
         }
     }
