@@ -58,8 +58,10 @@ mod stop;
 /// What only the packages of this workspace share. It can change in any release.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::backup::file::measure_rest;
-    pub use crate::backup::recovering::save_survivors;
+    pub use crate::backup::file::examine_complete;
+    pub use crate::backup::neighbors::fullest_neighbor;
+    pub use crate::backup::recovering::{StoppedServers, save_survivors};
+    pub use crate::backup::restoring::{inventory, restore_shards};
     pub use crate::client::disks::{disk_problems, explain_refusal, urgent_disk_problems};
     pub use crate::client::report::ClusterReport;
     pub use crate::cluster::certificate_authority::provide_certificate;

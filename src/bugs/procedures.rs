@@ -71,6 +71,13 @@ named_bugs! {
         difficulty: (Easy, because "a snapshot is seldom current"),
         rule: "this program: a recovery saves all that a survivor has",
     }
+    /// `restore --rest-from` keeps the copy of an outdated survivor, although the backup is newer.
+    SURVIVOR_BEATS_NEWER_BACKUP = "survivor-beats-newer-backup" {
+        suite: "shardkv",
+        layer: Shards,
+        difficulty: (Medium, because "the survivor must have been down since before a backup"),
+        rule: "this program: a restore uses the newer copy of each shard",
+    }
     /// A stream waits for a shard that does not answer, and tells its watcher nothing.
     SILENT_SHARD_AWAITED = "silent-shard-awaited" {
         suite: "shardkv",

@@ -1,11 +1,13 @@
 //! Downloads the state of each group, and passes the keys of its shards to a backup.
 
 use super::access::{ClusterError, ClusterProcedures};
+use super::inventory::{CopyVersion, Inventory, SavedCopy};
 use super::role::NodeRole;
 use crate::bugs::bug;
 use crate::engine::stream::{Decoder, Item};
 use crate::engine::{Checkpoint, Malformed, TableId};
 use crate::kvraft::StoredKey;
+use crate::raft::EntryId;
 use crate::rsm::download::Download;
 use crate::rsm::{Replica, ServiceClerk};
 use crate::shardkv::machine::ShardKvMachine;
@@ -21,6 +23,8 @@ use std::time::Duration;
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause before another attempt at shards that are moving.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// A wait for shards is announced once it has taken this long.
+const QUIET_WAIT: Duration = Duration::from_secs(1);
 
 /// A key in a backup. The fields are part of the format of its file.
 #[derive(Serialize, Deserialize)]
@@ -64,23 +68,21 @@ pub enum SaveError<E> {
 }
 
 impl ClusterProcedures<'_> {
-    /// `cluster backup`. `patience` limits each wait for a group. Returns the number of shards, and
-    /// those that a partial backup lacks.
+    /// `cluster backup`. `patience` limits each wait for a group.
     pub async fn back_up<S: BackupSink>(
         self,
         sink: &mut S,
         patience: Duration,
         may_be_partial: bool,
-    ) -> Result<(u32, BTreeSet<ShardId>), SaveError<S::Error>> {
+    ) -> Result<Inventory, SaveError<S::Error>> {
         let collector = ShardCollector { client: self, patience, may_be_partial };
         let config = collector.configuration().await?;
-        let shards = config.shards.len() as u32;
-        let (missing, failed) = collector.save_shards(sink, config, &BTreeSet::new()).await?;
-        match missing.first() {
-            Some(first) if !may_be_partial || missing.len() == shards as usize => {
+        let (saved, failed) = collector.save_shards(sink, config, &BTreeSet::new(), |_| {}).await?;
+        match saved.missing().first() {
+            Some(first) if !may_be_partial || saved.copies.is_empty() => {
                 Err(failed.map_or(SaveError::NotServed(first.0), SaveError::Unavailable))
             }
-            _ => Ok((shards, missing)),
+            _ => Ok(saved),
         }
     }
 }
@@ -93,18 +95,21 @@ pub(super) struct ShardCollector<'a> {
 }
 
 impl ShardCollector<'_> {
-    /// Asks nothing of the `lost` groups, or of a lost controller. Returns the shards that no group
-    /// has delivered, and a group that has failed.
+    /// Asks nothing of the `lost` groups, or of a lost controller. Returns the shards that the
+    /// groups have delivered, and a group that has failed.
     pub(super) async fn save_shards<S: BackupSink>(
         self,
         writer: &mut S,
         mut config: ShardConfig,
         lost: &BTreeSet<NodeRole>,
-    ) -> Result<(BTreeSet<ShardId>, Option<GroupId>), SaveError<S::Error>> {
+        show_wait: impl FnOnce(&str),
+    ) -> Result<(Inventory, Option<GroupId>), SaveError<S::Error>> {
         let ShardCollector { client, patience, may_be_partial } = self;
         let env = client.env();
         let shards = config.shards.len() as u32;
         let mut missing: BTreeSet<ShardId> = (0..shards).map(ShardId).collect();
+        let mut copies = BTreeMap::new();
+        let mut show_wait = Some(show_wait);
         let mut progress_at = env.now();
         let mut failed = BTreeSet::from_iter(lost.iter().filter_map(|role| role.group()));
         loop {
@@ -116,7 +121,10 @@ impl ShardCollector<'_> {
                 let start = writer.position();
                 match source.save(writer, &missing).await {
                     Ok(saved) if saved.is_empty() => continue,
-                    Ok(saved) => saved.iter().for_each(|shard| _ = missing.remove(shard)),
+                    Ok(saved) => {
+                        missing.retain(|shard| !saved.contains_key(shard));
+                        copies.extend(saved);
+                    }
                     Err(SaveError::Unavailable(..)) if may_be_partial => {
                         writer.discard_after(start).map_err(SaveError::Sink)?;
                         failed.insert(group);
@@ -130,12 +138,19 @@ impl ShardCollector<'_> {
             if missing.iter().all(is_lost) || env.now().since(progress_at) > patience {
                 break;
             }
+            if let Some(show) = show_wait.take_if(|_| env.now().since(progress_at) >= QUIET_WAIT) {
+                show(&format!(
+                    "no working group serves {} of {shards} shards; waiting up to {patience:?} in \
+                     case they are moving (see --timeout)",
+                    missing.len()
+                ));
+            }
             env.sleep(RETRY_INTERVAL).await;
             if !lost.contains(&NodeRole::Controller) {
                 config = self.configuration().await?;
             }
         }
-        Ok((missing, failed.first().copied()))
+        Ok((Inventory { shards, copies }, failed.first().copied()))
     }
 
     /// The groups that may serve the missing shards, with their servers.
@@ -202,7 +217,7 @@ impl SavedGroup<'_> {
         self,
         writer: &mut S,
         wanted: &BTreeSet<ShardId>,
-    ) -> Result<Vec<ShardId>, SaveError<S::Error>> {
+    ) -> Result<BTreeMap<ShardId, SavedCopy>, SaveError<S::Error>> {
         let SavedGroup { client, group, servers, shards, patience } = self;
         let env = client.env();
         let policy = client.retry_policy();
@@ -211,9 +226,9 @@ impl SavedGroup<'_> {
         // This read is linearizable: its index covers every write that was acknowledged before.
         let status = clerk.query(GroupQuery::Status).await;
         let (index, answer) = status.map_err(|_| SaveError::Unavailable(group))?;
-        let shardkv::GroupAnswer::Status(status) = answer else { return Ok(Vec::new()) };
+        let shardkv::GroupAnswer::Status(status) = answer else { return Ok(BTreeMap::new()) };
         if !status.owned.iter().any(|shard| wanted.contains(shard)) {
-            return Ok(Vec::new());
+            return Ok(BTreeMap::new());
         }
         let index = if bug!(client.env().tuning(), procedures::BACKUP_FROM_ANY_CHECKPOINT) {
             Index(0)
@@ -252,7 +267,7 @@ impl SavedGroup<'_> {
             complete.map_err(|_| SaveError::Unreadable(group))?;
             writer.append(keys).map_err(SaveError::Sink)?;
             if chunk.done {
-                return Ok(state.into_iter().flat_map(|state| state.shards).collect());
+                return Ok(state.map(|it| it.copies(chunk.snapshot.last)).unwrap_or_default());
             }
         }
     }
@@ -276,6 +291,13 @@ impl GroupState {
         let owned = replica.machine().owned().map(|(shard, _)| shard);
         let shards = owned.filter(|shard| wanted.contains(shard)).collect();
         Ok(GroupState { replica, shards })
+    }
+
+    /// `last` is the last entry that the checkpoint covers.
+    fn copies(&self, last: EntryId) -> BTreeMap<ShardId, SavedCopy> {
+        let saved = self.replica.machine().owned().filter(|(it, _)| self.shards.contains(it));
+        let copy = |shard| SavedCopy { version: Some(CopyVersion::of(shard, last)), doubt: None };
+        saved.map(|(id, shard)| (id, copy(shard))).collect()
     }
 
     /// `None` for a row that is no key of a wanted shard: it belongs to an index, for example, or

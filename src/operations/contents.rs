@@ -3,6 +3,7 @@
 use super::access::{ClusterError, ClusterProcedures};
 use super::backup::SavedKey;
 use crate::bugs::bug;
+use crate::rsm::Failure;
 use crate::shardkv::Clerk;
 use crate::shardmaster::{ShardId, shard_of};
 use futures::{StreamExt, TryStreamExt, stream};
@@ -17,6 +18,10 @@ const CONCURRENCY: usize = 4;
 
 /// The pause before keys are counted again, because a shard was moving.
 const RECOUNT_INTERVAL: Duration = Duration::from_millis(50);
+
+/// How long a restore waits for a checkpoint to free up space, and the pause between its attempts.
+const SPACE_TIMEOUT: Duration = Duration::from_secs(3);
+const SPACE_INTERVAL: Duration = Duration::from_millis(100);
 
 impl ClusterProcedures<'_> {
     pub(super) fn clerk(&self) -> Clerk {
@@ -94,7 +99,34 @@ async fn write_keys(
     let count = by_shard.len()
         - if bug!(env.tuning(), procedures::RESTORE_SKIPS_LAST_SHARD) { 1 } else { 0 };
     for ops in by_shard.into_values().take(count) {
-        clerk.transact(vec![Txn { guards: Vec::new(), ops }]).await?;
+        write_what_fits(env, clerk, &ops).await?;
+    }
+    Ok(())
+}
+
+/// A group needs several times the size of a write as free space, and gets most of it back with its
+/// next checkpoint. So the last keys of a nearly full store fit only in small steps.
+async fn write_what_fits(env: &Env, clerk: &mut Clerk, mut ops: &[TxnOp]) -> Result<(), Failure> {
+    let mut most = ops.len();
+    let mut progress_at = env.now();
+    while !ops.is_empty() {
+        let (next, rest) = ops.split_at(most.min(ops.len()));
+        match clerk.transact(vec![Txn { guards: Vec::new(), ops: next.to_vec() }]).await {
+            Ok(_) => {
+                ops = rest;
+                progress_at = env.now();
+            }
+            Err(Failure::TooLarge(refusal)) if refusal.is_lack_of_room() => {
+                if next.len() > 1 {
+                    most = next.len() / 2;
+                } else if env.now().since(progress_at) < SPACE_TIMEOUT {
+                    env.sleep(SPACE_INTERVAL).await;
+                } else {
+                    return Err(refusal.into());
+                }
+            }
+            Err(failure) => return Err(failure),
+        }
     }
     Ok(())
 }

@@ -7,7 +7,7 @@
 use super::role::NodeRole;
 use super::status::{ServerReport, ServerState, ServiceStatus};
 use crate::shardmaster::{ConfigNum, GroupId, ShardConfig, ShardId};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// The state of a group that is not in the latest configuration.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -62,13 +62,6 @@ impl<'a> Holdings<'a> {
     /// Whether a group serves a shard, in whichever configuration.
     pub fn serves(&self, group: GroupId, shard: ShardId) -> bool {
         self.0.get(&group).is_some_and(|it| it.owned.contains(&shard))
-    }
-
-    /// Whether a group may have a copy of one of these shards.
-    pub(super) fn may_keep(&self, group: GroupId, shards: &BTreeSet<ShardId>) -> bool {
-        let has_copy =
-            |it: &Holding<'_>| it.outgoing > 0 || it.owned.iter().any(|it| shards.contains(it));
-        self.0.get(&group).is_none_or(has_copy)
     }
 
     /// The number of shards that a group serves, fetches or keeps for others.

@@ -11,6 +11,7 @@ mod cursor;
 mod handover;
 mod holdings;
 mod incarnation;
+mod inventory;
 #[cfg(feature = "sim")]
 pub(crate) mod lab;
 mod members;
@@ -23,6 +24,7 @@ mod rollout;
 mod shards;
 mod shared_changes;
 mod status;
+mod survivors;
 mod watch;
 
 pub use cursor::{InvalidCursor, WatchCursor, WatchEvent};
@@ -38,12 +40,14 @@ pub(crate) mod shared {
     pub use super::backup::{BackupSink, SaveError, SavedKey};
     pub use super::holdings::Holdings;
     pub use super::incarnation::Incarnation;
+    pub use super::inventory::{CopyChoice, CopyDoubt, CopyVersion, Inventory, SavedCopy};
     pub use super::node::{LogPage, log_page, membership_step, query_server, server_state};
     pub use super::readiness::OwnerChange;
-    pub use super::recovery::{LostMajority, RecoveryReport};
+    pub use super::recovery::{LostMajority, RecoveryReport, RecoverySite};
     pub use super::replacement::ReplacementSite;
     pub use super::rollout::{RolloutPeers, RolloutStage, advance_rollout};
     pub use super::shared_changes::SharedChanges;
     pub use super::status::{GroupView, ServerReport, ServerState};
+    pub use super::survivors::Survivor;
     pub use super::watch::{ChangeFeed, FeedError, FeedItem, WatchPace, WatchedCluster};
 }

@@ -8,23 +8,21 @@
 
 use super::access::{ADMIN_TIMEOUT, ClusterError, ClusterProcedures};
 use super::backup::{BackupSink, SaveError, SavedKey, ShardCollector};
-use super::holdings::Holdings;
-use super::node::{LogPage, query_server};
+use super::inventory::{CopyDoubt, CopyVersion, Inventory, SavedCopy};
+use super::node::query_server;
 use super::role::NodeRole;
 use super::status::{GroupView, ServerReport};
-use crate::bugs::bug;
-use crate::engine::{Engine, Label, MemoryEngine};
+use super::survivors::Survivor;
 use crate::kvraft::{Kv, KvAnswer, KvQuery};
-use crate::raft::{Entry, EntryId, Payload};
-use crate::rsm::download::Download;
-use crate::rsm::{Replica, Request, StateMachine, UnknownOperation};
+use crate::rsm::{Request, StateMachine};
 use crate::shardkv::machine::ShardKvMachine;
-use crate::shardkv::{self, GroupAnswer, GroupQuery, ShardKv};
-use crate::shardmaster::{GroupId, ShardConfig, ShardId};
+use crate::shardkv::{self, GroupAnswer, GroupQuery, GroupStatus};
+use crate::shardmaster::{ConfigNum, GroupId, ShardConfig, ShardId};
 use bytes::Bytes;
 use futures::future::join_all;
-use kvapi::{ChangePage, TxnOp, TxnReply};
-use labrpc::{Index, NodeId};
+use kvapi::{TxnOp, TxnReply};
+use labrpc::Index;
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
@@ -34,25 +32,33 @@ const SURVEY_TIMEOUT: Duration = Duration::from_secs(3);
 /// The number of keys that go to the backup at once.
 const BATCH_KEYS: usize = 1 << 10;
 
+/// What a recovery needs from the machine that it runs on.
+pub trait RecoverySite: Send {
+    /// Reads what it can from the files of the group's servers that do not run.
+    fn read_stopped(&mut self, group: GroupId) -> Vec<Survivor>;
+
+    /// The number of shards according to such files.
+    fn shard_count(&self) -> Option<u32>;
+
+    /// Tells the operator why the command takes long.
+    fn show_wait(&mut self, reason: &str);
+}
+
 /// What a recovery has saved.
 pub struct RecoveryReport {
-    pub shards: u32,
     pub lost: Vec<LostMajority>,
-    /// The shards that come from a survivor or from an old copy. They may lack writes.
-    pub doubtful: BTreeSet<ShardId>,
-    /// The shards of which no reachable server has a copy.
-    pub missing: BTreeSet<ShardId>,
+    pub inventory: Inventory,
 }
 
 /// A group or the controller without a majority.
 pub struct LostMajority {
-    pub role: NodeRole,
+    role: NodeRole,
     /// How many servers reply, as text that follows the role.
     outage: String,
     /// Whether any shard is missing after the working groups have delivered theirs.
     is_needed: bool,
-    /// The server of a group with the most up-to-date log, its name, and its last entry.
-    pub survivor: Option<(NodeId, String, Index)>,
+    /// The name and the last entry of the group's server with the most up-to-date log.
+    survivor: Option<(String, Index)>,
 }
 
 impl fmt::Display for LostMajority {
@@ -62,78 +68,149 @@ impl fmt::Display for LostMajority {
             (_, NodeRole::Controller) => f.write_str("; it has no keys, so none are lost with it"),
             _ if !self.is_needed => f.write_str("; the other groups have all shards"),
             (None, _) => f.write_str("; no survivor sends its log"),
-            (Some((_, name, last)), _) => write!(
+            (Some((name, last)), _) => write!(
                 f,
-                "; its most up-to-date survivor is {name}, and writes after its entry {} are lost",
+                "; its most up-to-date survivor is {name}, which has the writes up to entry {}",
                 last.0
             ),
         }
     }
 }
 
+/// The newest copy of a shard that no working group serves.
+struct FoundCopy {
+    kv: Kv,
+    version: CopyVersion,
+    group: GroupId,
+    /// The first configuration in which the shard may have belonged to another group.
+    until: ConfigNum,
+}
+
+/// The status of each group, if it has a majority and has confirmed it.
+type GroupStatuses = BTreeMap<GroupId, Option<GroupStatus>>;
+
 impl ClusterProcedures<'_> {
+    /// The controller and each group, with the servers that reply.
+    pub async fn survey(self) -> Vec<GroupView> {
+        let all = self.statuses(SURVEY_TIMEOUT.min(self.retry_policy().deadline)).await;
+        let roles = BTreeSet::from_iter(all.iter().map(|server| server.role));
+        roles.into_iter().map(|role| GroupView::among(&all, role)).collect()
+    }
+
     /// `cluster recover`. Returns `None` and saves nothing if no majority is lost.
     pub async fn recover<S: BackupSink>(
         self,
         sink: &mut S,
+        site: &mut dyn RecoverySite,
     ) -> Result<Option<RecoveryReport>, SaveError<S::Error>> {
-        let patience = self.retry_policy().deadline;
-        let all = self.statuses(SURVEY_TIMEOUT.min(patience)).await;
-        let roles = BTreeSet::from_iter(all.iter().map(|server| server.role));
-        let views = Vec::from_iter(roles.into_iter().map(|role| GroupView::among(&all, role)));
+        let views = self.survey().await;
         let lost =
             BTreeSet::from_iter(views.iter().filter(|it| it.lacks_majority()).map(|it| it.role));
         if lost.is_empty() {
             return Ok(None);
         }
-        let config = match lost.contains(&NodeRole::Controller) {
-            true => {
-                ShardConfig::first(self.shard_count(&all).await.ok_or(ClusterError::ReadTimeout)?)
-            }
-            false => self.configuration().await?,
+        let has_controller = !lost.contains(&NodeRole::Controller);
+        let config = if has_controller {
+            self.configuration().await?
+        } else {
+            let shards = self.shard_count(&views).await.or_else(|| site.shard_count());
+            ShardConfig::first(shards.ok_or(ClusterError::ReadTimeout)?)
         };
-        let shards = config.shards.len() as u32;
+        let patience = self.retry_policy().deadline;
         let collector = ShardCollector { client: self, patience, may_be_partial: true };
-        let (mut missing, _) = collector.save_shards(sink, config, &lost).await?;
-        let mut copies = BTreeMap::<ShardId, Kv>::new();
+        let saved = collector.save_shards(sink, config, &lost, |reason| site.show_wait(reason));
+        let (mut inventory, _) = saved.await?;
+        let missing = inventory.missing();
+        let is_needed = !missing.is_empty();
+        let statuses = if is_needed { self.group_statuses(&views).await } else { BTreeMap::new() };
+        let mut found = BTreeMap::new();
         let mut majorities = Vec::new();
         for view in views {
             let is_lost = lost.contains(&view.role);
-            let mut survivor = None;
+            let mut survivors = Vec::new();
             // A working group may keep the only copy of a shard for one that is lost.
-            if let Some(group) = view.role.group().filter(|_| !missing.is_empty())
-                && (is_lost || self.may_have_copies(group, &missing).await)
-                && let Some((server, page)) = self.most_up_to_date(&view, group).await?
+            if let Some(group) = view.role.group()
+                && statuses.get(&group).is_some_and(|it| may_keep(it.as_ref(), &missing))
             {
-                survivor = Some((server.id, server.name.clone(), page.last.index));
-                let state = self.state_at_end_of_log((group, shards), server.id, page).await;
-                let state = state.ok_or(SaveError::Unavailable(group))?;
-                let replica = state.map_err(|_| SaveError::Unreadable(group))?;
-                keep_newest(&mut copies, replica.machine(), &missing);
+                survivors.extend(self.read_survivor(&view, (group, inventory.shards)).await?);
+                if is_lost {
+                    survivors.extend(site.read_stopped(group));
+                }
+                survivors.iter().for_each(|it| keep_newest(&mut found, group, it, &missing));
             }
-            let outage = view.outage().filter(|_| is_lost);
-            majorities.extend(outage.map(|outage| LostMajority {
+            let best = survivors.into_iter().max_by_key(|it| (it.last.term, it.last.index));
+            majorities.extend(view.outage().filter(|_| is_lost).map(|outage| LostMajority {
                 role: view.role,
                 outage,
-                is_needed: !missing.is_empty(),
-                survivor,
+                is_needed,
+                survivor: best.map(|it| (it.name, it.last.index)),
             }));
         }
-        for kv in copies.values() {
-            let mut keys = kv.iter().filter_map(|(key, ..)| saved_key(kv, key)).peekable();
-            while keys.peek().is_some() {
-                sink.append(keys.by_ref().take(BATCH_KEYS).collect()).map_err(SaveError::Sink)?;
+        let mut history = has_controller.then(BTreeMap::new);
+        for (shard, FoundCopy { kv, version, group, until }) in found {
+            save_keys(sink, &kv).map_err(SaveError::Sink)?;
+            let has_moved =
+                self.may_have_moved((shard, group, until), &statuses, &mut history).await;
+            let doubt = if has_moved { CopyDoubt::Moved } else { CopyDoubt::Unconfirmed };
+            inventory
+                .copies
+                .insert(shard, SavedCopy { version: Some(version), doubt: Some(doubt) });
+        }
+        Ok(Some(RecoveryReport { lost: majorities, inventory }))
+    }
+
+    async fn group_statuses(self, views: &[GroupView]) -> GroupStatuses {
+        let groups = views.iter().filter_map(|view| Some((view.role.group()?, view)));
+        let statuses = groups.map(|(group, view)| async move {
+            if view.lacks_majority() {
+                return (group, None);
+            }
+            (group, self.clerk().status(view.voters()).await.ok())
+        });
+        join_all(statuses).await.into_iter().collect()
+    }
+
+    /// Whether a group other than `holder` may have served the shard in configuration `from` or
+    /// later. `history` caches the controller's answers, and is `None` if it gives none.
+    async fn may_have_moved(
+        self,
+        (shard, holder, from): (ShardId, GroupId, ConfigNum),
+        statuses: &GroupStatuses,
+        history: &mut Option<BTreeMap<ConfigNum, ShardConfig>>,
+    ) -> bool {
+        // A group adopts the next configuration only after all its shards have arrived.
+        let may_have_received = |group: GroupId, num: ConfigNum| {
+            let status = statuses.get(&group).and_then(Option::as_ref);
+            status.is_none_or(|it| it.config > num || it.config == num && it.owned.contains(&shard))
+        };
+        let mut num = from;
+        while let Some(known) = history {
+            let config = match known.entry(num) {
+                Entry::Occupied(entry) => entry.into_mut(),
+                Entry::Vacant(entry) => match self.controller().query(Some(num)).await {
+                    Ok(config) => entry.insert(config),
+                    Err(_) => break,
+                },
+            };
+            // For a future configuration, the controller answers with the latest one.
+            if config.num < num {
+                return false;
+            }
+            match config.owner(shard) {
+                Some(owner) if owner != holder => return may_have_received(owner, num),
+                _ => num = num.next(),
             }
         }
-        missing.retain(|shard| !copies.contains_key(shard));
-        let doubtful = copies.into_keys().collect();
-        Ok(Some(RecoveryReport { shards, lost: majorities, doubtful, missing }))
+        *history = None;
+        statuses.keys().any(|group| *group != holder && may_have_received(*group, num))
     }
 
     /// Any server of a group tells the number of shards when it refuses one.
-    async fn shard_count(self, all: &[ServerReport]) -> Option<u32> {
-        for server in all.iter().filter(|it| it.role != NodeRole::Controller && it.state.is_some())
-        {
+    async fn shard_count(self, views: &[GroupView]) -> Option<u32> {
+        let groups = views.iter().filter(|view| view.role != NodeRole::Controller);
+        let running: Vec<&ServerReport> =
+            groups.flat_map(|view| &view.servers).filter(|it| it.state.is_some()).collect();
+        for server in running {
             let query =
                 GroupQuery::Scan { shard: ShardId(u32::MAX), prefix: Bytes::new(), limit: 0 };
             let env = self.env();
@@ -151,100 +228,39 @@ impl ClusterProcedures<'_> {
         }
         None
     }
+}
 
-    async fn may_have_copies(self, group: GroupId, shards: &BTreeSet<ShardId>) -> bool {
-        let view = self.view(NodeRole::Group(group)).await;
-        Holdings::of(&view.servers).may_keep(group, shards)
-    }
+/// Whether a group with this status may have a copy of one of the shards.
+fn may_keep(status: Option<&GroupStatus>, shards: &BTreeSet<ShardId>) -> bool {
+    status.is_none_or(|status| {
+        let frozen = status.frozen.iter().map(|(shard, _)| shard);
+        status.owned.iter().chain(frozen).any(|shard| shards.contains(shard))
+    })
+}
 
-    /// The server that would win an election (§5.4.1).
-    ///
-    /// A server that runs may have the newest data, so its silence is an error.
-    async fn most_up_to_date<E>(
-        self,
-        view: &GroupView,
-        group: GroupId,
-    ) -> Result<Option<(&ServerReport, LogPage)>, SaveError<E>> {
-        let running = view.servers.iter().filter(|server| server.state.is_some());
-        let pages = running.map(|it| async move { Some((it, self.read_log(it.id, None).await?)) });
-        let pages: Option<Vec<_>> = join_all(pages).await.into_iter().collect();
-        let pages = pages.ok_or(SaveError::Unavailable(group))?.into_iter();
-        Ok(pages.max_by_key(|(_, page)| (page.last.term, page.last.index)))
-    }
-
-    async fn read_log(self, server: NodeId, prev: Option<EntryId>) -> Option<LogPage> {
-        const ATTEMPTS: u32 = 4;
-        let timeout = (self.retry_policy().deadline / ATTEMPTS).max(ADMIN_TIMEOUT);
-        for _ in 0..ATTEMPTS {
-            if let Some(page) = self.0.request_log(server, prev, timeout).await {
-                return Some(page);
-            }
-        }
-        None
-    }
-
-    /// Applies the whole log of a server to a copy of its snapshot, in memory. The server cannot do
-    /// that itself: without a leader, it does not learn which entries are committed.
-    /// Returns `None` if the server does not send its data.
-    async fn state_at_end_of_log(
-        self,
-        (group, shards): (GroupId, u32),
-        server: NodeId,
-        ends: LogPage,
-    ) -> Option<Result<Replica<ShardKvMachine>, UnknownOperation>> {
-        let settings = self.0.group_settings(group, shards);
-        let (mut replica, mut prev) = if ends.snapshot == EntryId::ZERO {
-            (Replica::new(Default::default(), settings), EntryId::ZERO)
-        } else {
-            let (last, stream) = self.download(server, ends.snapshot.index).await?;
-            let label = Label { index: last.index, term: last.term, received: None };
-            let checkpoint = MemoryEngine::load(label, &stream).ok()?.checkpoint().ok()?;
-            (Replica::open(Default::default(), settings, &checkpoint).ok()?, last)
-        };
-        while prev.index < ends.last.index
-            && !bug!(self.env().tuning(), procedures::RECOVERY_IGNORES_LOG)
-        {
-            let entries = self.read_log(server, Some(prev)).await?.entries;
-            prev = entries.last()?.id;
-            for Entry { id, payload } in entries {
-                if let Payload::Command(command) = payload {
-                    if let Err(unknown) = replica.try_apply(id.index, &command) {
-                        return Some(Err(unknown));
-                    }
-                    replica.take_events();
-                }
-            }
-        }
-        Some(Ok(replica))
-    }
-
-    async fn download(self, server: NodeId, covers: Index) -> Option<(EntryId, Vec<u8>)> {
-        let mut download =
-            Download::new(self.env(), vec![server], covers, self.retry_policy().deadline);
-        let mut stream = Vec::new();
-        loop {
-            let chunk = download.next_chunk().await.ok()?;
-            stream.truncate(chunk.offset as usize);
-            stream.extend_from_slice(&chunk.data);
-            if chunk.done {
-                return Some((chunk.snapshot.last, stream));
-            }
+fn keep_newest(
+    found: &mut BTreeMap<ShardId, FoundCopy>,
+    group: GroupId,
+    survivor: &Survivor,
+    wanted: &BTreeSet<ShardId>,
+) {
+    let state = survivor.state.machine();
+    for (shard, copy) in state.copies().filter(|(shard, _)| wanted.contains(shard)) {
+        let version = CopyVersion::of(copy, survivor.last);
+        if found.get(&shard).is_none_or(|known| known.version < version) {
+            let losses = state.frozen().filter(|(it, num, _)| *it == shard && *num > copy.since());
+            let until = losses.map(|(_, num, _)| num).min().unwrap_or(state.current().num.next());
+            found.insert(shard, FoundCopy { kv: copy.kv.clone(), version, group, until });
         }
     }
 }
 
-/// The revision of a shard moves with it, and so orders its copies.
-fn keep_newest(copies: &mut BTreeMap<ShardId, Kv>, group: &ShardKv, wanted: &BTreeSet<ShardId>) {
-    let revision =
-        |kv: &Kv| match kv.query(&KvQuery::Changes { prefix: Bytes::new(), after: u64::MAX }) {
-            KvAnswer::Changes(ChangePage::Changes { latest, .. }) => latest,
-            _ => 0,
-        };
-    for (shard, copy) in group.copies().filter(|(shard, _)| wanted.contains(shard)) {
-        if copies.get(&shard).is_none_or(|known| revision(known) < revision(&copy.kv)) {
-            copies.insert(shard, copy.kv.clone());
-        }
+fn save_keys<S: BackupSink>(sink: &mut S, kv: &Kv) -> Result<(), S::Error> {
+    let mut keys = kv.iter().filter_map(|(key, ..)| saved_key(kv, key)).peekable();
+    while keys.peek().is_some() {
+        sink.append(keys.by_ref().take(BATCH_KEYS).collect())?;
     }
+    Ok(())
 }
 
 /// `None` if the key has expired.

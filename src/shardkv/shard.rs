@@ -62,6 +62,11 @@ impl Shard {
         Shard::new(ShardId(0), ConfigNum(0))
     }
 
+    /// The configuration in which the group gained the shard.
+    pub(crate) fn since(&self) -> ConfigNum {
+        self.since
+    }
+
     pub(super) fn tune(&mut self, tuning: &Tuning) {
         self.kv.tune(tuning);
         self.receipts.tuning = tuning.clone();

@@ -18,7 +18,7 @@ pub(super) fn input_path(file: &Path) -> &Path {
 /// Where a backup goes.
 pub(super) struct BackupOutput {
     pub(super) path: PathBuf,
-    is_standard_output: bool,
+    pub(super) is_standard_output: bool,
 }
 
 impl BackupOutput {
@@ -43,6 +43,9 @@ impl BackupOutput {
     }
 
     pub(super) fn report_saved(&self, content: &str) -> CliResult {
+        if self.is_standard_output {
+            return self.report(&format!("saved {content} to standard output"));
+        }
         self.report(&format!("saved {content} to `{}`", self.path.display()))
     }
 }

@@ -20,7 +20,8 @@ use std::path::{Path, PathBuf};
 ///
 /// Because the commit index is not stored on disk, the state is computed by applying the whole log.
 /// It may therefore include uncommitted entries that another leader later replaces. Use --at to
-/// stop at an earlier entry.
+/// stop at an earlier entry. If the log is corrupt, the state includes the entries before the
+/// corruption.
 #[derive(Parser)]
 pub struct InspectArgs {
     /// The node's data directory, for example `data/g1-1`.
@@ -56,10 +57,15 @@ pub fn inspect(args @ InspectArgs { dir, keys, encoded, at, json }: &InspectArgs
         print(found.to_string())?;
     }
     let advice = match found.problems.iter().all(|problem| problem.is_repairable) {
-        true => "the node repairs this from its group, when it starts or after `node scrub`",
+        true => {
+            "if the rest of its group has a majority, the node repairs this when it starts or \
+             after `node scrub`; otherwise see `cluster recover`"
+        }
         false => "replace the node (see `cluster replace`)",
     };
-    report(&found.problems, advice)
+    let shown =
+        found.state.map(|it| format!("the output shows the state after entry {}; ", it.applied));
+    report(&found.problems, &(shown.unwrap_or_default() + advice))
 }
 
 fn inspect_ring(InspectArgs { dir, keys, encoded, at, json }: &InspectArgs) -> CliResult {

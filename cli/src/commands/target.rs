@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 /// Variables of the environment that replace --dir, --endpoint and the content of --secret-file.
 pub const DIR: &str = "SHARDLAB_DIR";
 pub const ENDPOINT: &str = "SHARDLAB_ENDPOINT";
-const SECRET: &str = "SHARDLAB_SECRET";
+pub const SECRET: &str = "SHARDLAB_SECRET";
 
 #[derive(Args)]
 pub struct ClusterArgs {

@@ -97,6 +97,7 @@ const KEPT: &[(&str, Proof)] = &[
     ("disk-fills-during-a-log-write", Proof::Bug("log-write-ignores-free-space", "room-kept")),
     ("join-waits-for-full-nodes", Proof::Bug("move-waits-for-hints", "availability")),
     ("full-home-does-not-confirm-its-copy", Proof::Bug("full-node-drops-known-copy", "room-kept")),
+    ("survivor-beats-newer-backup", Proof::Bug("survivor-beats-newer-backup", "backup-complete")),
     ("old-copy-after-rejoin", Proof::Bug("rejoin-keeps-stamp", "no-resurrection")),
     ("removal-drops-last-copies", Proof::Bug("removal-drops-last-copies", "procedure-outcome")),
     ("replacements-overlap", Proof::Bug("replace-before-peers-equal", "procedure-outcome")),

@@ -337,3 +337,33 @@ fn a_start_on_a_full_disk_names_the_cause() {
     let second = sandbox.start_cluster(&up, "up-again");
     sandbox.stop(second, "-TERM");
 }
+
+#[test]
+fn a_backup_spares_the_disk_of_a_node_and_a_restore_uses_all_of_it() {
+    let start = |size, shards| {
+        let options = format!("--groups 1 --replicas 1 --shards {shards}");
+        SmallStore::with_size(size, "cluster", &options, &["g1-1"])
+    };
+    let Some(mut full) = start(DISK, 1) else { return };
+    let stored = (0..).take_while(|key| full.put(*key)).count();
+    full.run(0, "backup saved");
+    let beside =
+        |name| full.sandbox.run(&args(&format!("cluster backup d/g1-1/data/{name} --dir d")));
+    let notes = ["first", "second", "third"].map(|name| text(&beside(name).stderr));
+    assert!(notes[0].contains("warning: the backup is on the disk of g1-1"), "{notes:?}");
+    assert!(notes[2].contains("would fill the disk on which g1-1 runs"), "{notes:?}");
+    full.sandbox.stop(full.up, "-TERM");
+    full.disks.clear();
+
+    // It refuses a value only if it would also refuse a client's.
+    let mut small = start(DISK - (4 << 20), 2).expect("this machine can mount");
+    let config = server::ClusterConfig::load(&small.sandbox.root.join("d/cluster.toml")).unwrap();
+    let endpoint = &config.find("m1").unwrap().address;
+    let saved = full.sandbox.root.join("saved");
+    let restore = format!("cluster restore {} --endpoint {endpoint}", saved.display());
+    let (_, error) = small.sandbox.run_err(&args(&restore));
+    assert!(error.contains("out of disk space: enlarge its disks"), "{error}");
+    assert!(!small.put(stored), "the restore has given up while a value still fitted");
+    small.sandbox.stop(small.up, "-TERM");
+    small.disks.clear();
+}

@@ -113,10 +113,12 @@ fn damage_is_reported_with_file_and_offset() {
         assert_eq!((output.status.code(), error.lines().count()), (Some(1), 1), "{error}");
         let expected = format!("error: `{name}` is damaged at offset {at} ");
         assert!(error.starts_with(&expected), "{error}");
+        report
     };
     let log = only_file(&disk, "log-").expect("a server has one log");
     damage(&snapshot);
-    damage(&log);
+    // The snapshot is still readable, although the log no longer names it.
+    assert!(damage(&log).contains("\nservice "));
     fs::rename(&snapshot, sandbox.root.join("moved")).unwrap();
     let output = sandbox.run(&args("inspect data/g1-1 --json"));
     let found: Value = serde_json::from_slice(&output.stdout).unwrap();

@@ -1,15 +1,19 @@
 //! The file of a backup: a sequence of [checksummed frames](labgob::frame), each with its number
 //! and one part. The parts are a header, any number of keys, and an end.
 
+use super::neighbors::{disk_of, neighbors};
 use super::ring::RingSummary;
 use super::{BackupError, Coverage, Summary};
+use crate::client::Client;
+use crate::cluster::status::DiskSpace;
+use crate::compat::backup::inventory_without;
 use crate::files::format::describe_newer;
 use bytes::Bytes;
 use labgob::frame::{self, FrameError};
 use serde::{Deserialize, Serialize};
-use shardlab::internal::cluster::SavedKey;
+use shardlab::internal::cluster::{Inventory, SavedKey};
 use shardlab::ring::Object;
-use shardlab::shardmaster::{MAX_SHARDS, ShardId, shard_of};
+use shardlab::shardmaster::{MAX_SHARDS, ShardId};
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, BufReader, Read, Seek, SeekFrom, Write};
@@ -18,25 +22,28 @@ use userio::internal::{FileDraft, WriteRule, is_stream, open_input};
 
 /// The header is this text, followed by the version of the format.
 const HEADER: &str = "shardlab backup ";
-const COMPLETE_FORMAT: u32 = 1;
-/// Only a partial backup has this format, so that no earlier release takes it for a complete one.
-const FORMAT: u32 = 2;
+const FORMAT: u32 = 3;
 const RING_HEADER: &str = "shardlab ring backup ";
 const RING_FORMAT: u32 = 1;
 /// A part ends after this many keys or bytes. So it fits into one transaction.
 const PART_KEYS: usize = 1 << 10;
 const PART_BYTES: usize = 1 << 20;
+/// What a backup leaves free on the disk of a node, so that the node can still log and restart.
+const NODE_RESERVE: u64 = 4 << 20;
 
 #[derive(Serialize, Deserialize)]
 pub enum Part {
     Header(String),
     Keys(Vec<SavedKey>),
+    /// The end in format 1, which has all shards.
     End(Summary),
-    /// The end of a backup that lacks these shards.
+    /// The end in format 2, which lacks these shards.
     PartialEnd(Summary, BTreeSet<ShardId>),
     /// The keys of a ring, each with its siblings and their past.
     Objects(Vec<(Bytes, Object)>),
     RingEnd(RingSummary),
+    /// The end since format 3.
+    InventoryEnd(Summary, Inventory),
 }
 
 /// How much of a backup is written.
@@ -51,16 +58,21 @@ pub struct BackupWriter {
     path: PathBuf,
     file: File,
     pub position: Position,
+    /// The name and the directory of a node on the same file system.
+    neighbor: Option<(String, PathBuf)>,
 }
 
-fn count(summary: &mut Summary, keys: &[SavedKey]) {
+pub(super) fn count(summary: &mut Summary, keys: &[SavedKey]) {
     summary.keys += keys.len() as u64;
     summary.bytes += keys.iter().map(SavedKey::size).sum::<usize>() as u64;
 }
 
 impl BackupWriter {
-    pub fn create(path: &Path) -> Result<BackupWriter, BackupError> {
-        BackupWriter::with_header(path, format!("{HEADER}{COMPLETE_FORMAT}"))
+    /// Begins the `draft` of a backup of the client's cluster. Later errors name `path`.
+    pub fn create(client: &Client, draft: &Path, path: &Path) -> Result<BackupWriter, BackupError> {
+        let writer = BackupWriter::with_header(draft, format!("{HEADER}{FORMAT}"))?;
+        let neighbor = neighbors(client, draft).first().map(|it| (it.name.clone(), disk_of(it)));
+        Ok(BackupWriter { path: path.into(), neighbor, ..writer })
     }
 
     pub fn for_ring(path: &Path) -> Result<BackupWriter, BackupError> {
@@ -69,29 +81,17 @@ impl BackupWriter {
 
     fn with_header(path: &Path, header: String) -> Result<BackupWriter, BackupError> {
         let file = File::create(path).map_err(file_error(path))?;
-        let mut writer = BackupWriter { path: path.into(), file, position: Position::default() };
+        let position = Position::default();
+        let mut writer = BackupWriter { path: path.into(), file, position, neighbor: None };
         writer.write(&Part::Header(header))?;
         Ok(writer)
     }
 
     /// Writes the end, and makes the file durable.
-    pub fn finish(
-        mut self,
-        cluster: u64,
-        shards: u32,
-        missing: BTreeSet<ShardId>,
-    ) -> Result<Coverage, BackupError> {
-        let summary = Summary { cluster, shards, ..self.position.summary };
-        if missing.is_empty() {
-            self.write(&Part::End(summary))?;
-        } else {
-            self.write(&Part::PartialEnd(summary, missing.clone()))?;
-            // Both headers have the same size.
-            self.file.rewind().map_err(file_error(&self.path))?;
-            self.position = Position::default();
-            self.write(&Part::Header(format!("{HEADER}{FORMAT}")))?;
-        }
-        self.sync().map(|()| Coverage { summary, missing })
+    pub fn finish(mut self, cluster: u64, inventory: Inventory) -> Result<Coverage, BackupError> {
+        let summary = Summary { cluster, shards: inventory.shards, ..self.position.summary };
+        self.write(&Part::InventoryEnd(summary, inventory.clone()))?;
+        self.sync().map(|()| Coverage::new(summary, inventory))
     }
 
     pub fn sync(self) -> Result<(), BackupError> {
@@ -105,7 +105,21 @@ impl BackupWriter {
         if let Part::Keys(keys) = part {
             count(summary, keys);
         }
+        self.check_space(bytes.len() as u64)?;
         self.file.write_all(&bytes).map_err(file_error(&self.path))
+    }
+
+    fn check_space(&self, bytes: u64) -> Result<(), BackupError> {
+        let Some((node, dir)) = &self.neighbor else { return Ok(()) };
+        if DiskSpace::of(dir).is_none_or(|space| space.free >= bytes + NODE_RESERVE) {
+            return Ok(());
+        }
+        let advice = match is_stream(&self.path) {
+            true => "set TMPDIR to a directory on another file system",
+            false => "write it to another file system",
+        };
+        let problem = format!("the backup would fill the disk on which {node} runs; {advice}");
+        Err(file_error(&self.path)(io::Error::other(problem)))
     }
 
     /// Writes keys in parts of limited size.
@@ -151,7 +165,6 @@ pub struct BackupReader {
     path: PathBuf,
     file: BufReader<File>,
     parts: u64,
-    pub is_partial: bool,
 }
 
 impl BackupReader {
@@ -162,7 +175,9 @@ impl BackupReader {
 
     /// Whether a new backup at `path` would replace a complete one. Reads nothing from a pipe.
     pub fn finds_complete(path: &Path) -> bool {
-        !is_stream(path) && BackupReader::open(path).is_ok_and(|old| !old.is_partial)
+        !is_stream(path)
+            && BackupReader::open(path).is_ok()
+            && !examine(path).is_ok_and(|old| old.inventory.is_partial())
     }
 
     pub fn for_ring(path: &Path) -> Result<BackupReader, BackupError> {
@@ -176,7 +191,7 @@ impl BackupReader {
         (other_header, advice): (&str, &str),
     ) -> Result<BackupReader, BackupError> {
         let file = BufReader::new(open_input(path).map_err(file_error(path))?);
-        let mut reader = BackupReader { path: path.into(), file, parts: 0, is_partial: false };
+        let mut reader = BackupReader { path: path.into(), file, parts: 0 };
         let format = match reader.next_part()? {
             Part::Header(text) if text.starts_with(other_header) => {
                 return Err(file_error(path)(io::Error::other(advice)));
@@ -185,9 +200,7 @@ impl BackupReader {
             _ => None,
         };
         match format {
-            Some(found) if (1..=latest).contains(&found) => {
-                Ok(BackupReader { is_partial: found == FORMAT, ..reader })
-            }
+            Some(found) if (1..=latest).contains(&found) => Ok(reader),
             Some(found) if found > latest => {
                 let problem = format!("it has {}", describe_newer(found, latest));
                 Err(file_error(path)(io::Error::new(io::ErrorKind::Unsupported, problem)))
@@ -235,21 +248,25 @@ impl BackupReader {
 /// [`BackupError::File`], [`BackupError::Damaged`].
 pub fn examine(path: &Path) -> Result<Coverage, BackupError> {
     let (mut reader, mut counted) = (BackupReader::open(path)?, Summary::default());
-    let (summary, missing) = loop {
+    let (summary, inventory) = loop {
         match reader.next_part()? {
             Part::Keys(keys) => count(&mut counted, &keys),
-            Part::End(summary) => break (summary, BTreeSet::new()),
-            Part::PartialEnd(summary, missing) => break (summary, missing),
+            Part::End(summary) => break (summary, inventory_without(summary, &BTreeSet::new())),
+            Part::PartialEnd(summary, missing) => {
+                break (summary, inventory_without(summary, &missing));
+            }
+            Part::InventoryEnd(summary, inventory) => break (summary, inventory),
             Part::Header(_) => return Err(reader.damaged("it has two headers")),
             Part::Objects(_) | Part::RingEnd(_) => return Err(reader.damaged("it mixes stores")),
         }
     };
     reader.check_end()?;
-    let has_shards = (1..=MAX_SHARDS).contains(&summary.shards);
+    let has_shards =
+        (1..=MAX_SHARDS).contains(&summary.shards) && inventory.shards == summary.shards;
     if !has_shards || (summary.keys, summary.bytes) != (counted.keys, counted.bytes) {
         return Err(reader.damaged("its totals do not fit its keys"));
     }
-    Ok(Coverage { summary, missing })
+    Ok(Coverage::new(summary, inventory))
 }
 
 /// Like [`examine`], for a backup that must be complete.
@@ -257,20 +274,17 @@ pub fn examine(path: &Path) -> Result<Coverage, BackupError> {
 /// # Errors
 /// [`BackupError::Damaged`]. [`BackupError::File`], also for a partial backup.
 pub fn verify(path: &Path) -> Result<Summary, BackupError> {
-    let Coverage { summary, missing } = examine(path)?;
-    let partial = || file_error(path)(io::Error::other("it is a partial backup"));
-    if missing.is_empty() { Ok(summary) } else { Err(partial()) }
+    examine_complete(path).map(|coverage| coverage.summary)
 }
 
-/// Counts the keys of a complete backup that belong to the shards which a partial one lacks.
+/// Like [`verify`], but returns all that is known about the backup.
 ///
 /// # Errors
-/// [`BackupError::File`], [`BackupError::Damaged`].
-pub fn measure_rest(path: &Path, partial: &Coverage) -> Result<Summary, BackupError> {
-    let (mut reader, mut counted) = (BackupReader::open(path)?, Summary::default());
-    while let Part::Keys(mut keys) = reader.next_part()? {
-        keys.retain(|it| partial.missing.contains(&shard_of(&it.key, partial.summary.shards)));
-        count(&mut counted, &keys);
+/// As for [`verify`].
+pub fn examine_complete(path: &Path) -> Result<Coverage, BackupError> {
+    let coverage = examine(path)?;
+    if coverage.inventory.is_partial() {
+        return Err(file_error(path)(io::Error::other("it is a partial backup")));
     }
-    Ok(counted)
+    Ok(coverage)
 }

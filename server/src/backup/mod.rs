@@ -5,8 +5,9 @@
 //! and times to live. Versions, revisions and sessions start again in the restored cluster.
 
 pub(crate) mod file;
+pub(crate) mod neighbors;
 pub(crate) mod recovering;
-mod restoring;
+pub(crate) mod restoring;
 pub mod ring;
 mod saving;
 
@@ -16,6 +17,7 @@ pub use saving::{save, save_available};
 
 use crate::client::ClientError;
 use serde::{Deserialize, Serialize};
+use shardlab::internal::cluster::Inventory;
 use shardlab::rsm::download::Unavailable;
 use shardlab::shardmaster::{GroupId, ShardId};
 use std::collections::BTreeSet;
@@ -57,4 +59,11 @@ pub struct Coverage {
     pub summary: Summary,
     /// The shards that were unavailable. If there are any, the backup is *partial*.
     pub missing: BTreeSet<ShardId>,
+    pub(crate) inventory: Inventory,
+}
+
+impl Coverage {
+    fn new(summary: Summary, inventory: Inventory) -> Coverage {
+        Coverage { summary, missing: inventory.missing(), inventory }
+    }
 }

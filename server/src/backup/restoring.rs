@@ -1,10 +1,12 @@
 //! Writes the keys of a backup to a running cluster, which may have another number of shards.
 
-use super::file::{BackupReader, Part};
-use super::{BackupError, Coverage};
+use super::file::{BackupReader, Part, count};
+use super::{BackupError, Coverage, Summary};
 use crate::client::Client;
 use futures::future::BoxFuture;
-use shardlab::shardmaster::shard_of;
+use shardlab::internal::cluster::Inventory;
+use shardlab::shardmaster::{ShardId, shard_of};
+use std::collections::BTreeSet;
 use std::path::Path;
 
 /// Writes all keys of a backup to a cluster. What was left of a time to live begins now.
@@ -24,8 +26,25 @@ pub async fn restore_rest(
     path: &Path,
     partial: &Coverage,
 ) -> Result<u64, BackupError> {
-    let is_missing = |key: &[u8]| partial.missing.contains(&shard_of(key, partial.summary.shards));
-    restore_keys(client, path, &is_missing).await
+    Ok(restore_shards(client, path, (&partial.missing, partial.summary.shards)).await?.keys)
+}
+
+/// Like [`restore`], but only for the `wanted` ones of this many `shards`. Counts their keys and
+/// bytes.
+///
+/// # Errors
+/// As for [`restore`].
+pub async fn restore_shards(
+    client: &Client,
+    path: &Path,
+    (wanted, shards): (&BTreeSet<ShardId>, u32),
+) -> Result<Summary, BackupError> {
+    restore_keys(client, path, &|key| wanted.contains(&shard_of(key, shards))).await
+}
+
+/// What a backup records about each shard.
+pub fn inventory(coverage: &Coverage) -> &Inventory {
+    &coverage.inventory
 }
 
 #[inline(never)]
@@ -33,14 +52,14 @@ fn restore_keys<'a>(
     client: &'a Client,
     path: &'a Path,
     is_wanted: &'a (dyn Fn(&[u8]) -> bool + Sync),
-) -> BoxFuture<'a, Result<u64, BackupError>> {
+) -> BoxFuture<'a, Result<Summary, BackupError>> {
     Box::pin(async move {
-        let mut count = 0;
+        let mut counted = Summary::default();
         let mut reader = BackupReader::open(path)?;
         let parts = std::iter::from_fn(|| match reader.next_part() {
             Ok(Part::Keys(mut keys)) => {
                 keys.retain(|saved| is_wanted(&saved.key));
-                count += keys.len() as u64;
+                count(&mut counted, &keys);
                 Some(Ok(keys))
             }
             Ok(
@@ -48,11 +67,12 @@ fn restore_keys<'a>(
                 | Part::RingEnd(_)
                 | Part::Header(_)
                 | Part::End(_)
-                | Part::PartialEnd(..),
+                | Part::PartialEnd(..)
+                | Part::InventoryEnd(..),
             ) => None,
             Err(error) => Some(Err(error)),
         });
         client.procedures().restore(parts, |error| BackupError::Client(error.into())).await?;
-        Ok(count)
+        Ok(counted)
     })
 }

@@ -49,7 +49,8 @@ impl<'a> BackupJob<'a> {
     fn run(self, path: &'a Path) -> BoxFuture<'a, Result<Coverage, BackupError>> {
         Box::pin(async move {
             let save = |draft: PathBuf| async move {
-                let coverage = self.save_shards(BackupWriter::create(&draft)?).await?;
+                let coverage =
+                    self.save_shards(BackupWriter::create(self.client, &draft, path)?).await?;
                 let replaces_complete = || BackupReader::finds_complete(path);
                 if !coverage.missing.is_empty() && replaces_complete() {
                     let problem =
@@ -64,9 +65,8 @@ impl<'a> BackupJob<'a> {
 
     async fn save_shards(self, mut writer: BackupWriter) -> Result<Coverage, BackupError> {
         let BackupJob { client, patience, may_be_partial } = self;
-        let (shards, missing) =
-            client.procedures().back_up(&mut writer, patience, may_be_partial).await?;
-        writer.finish(client.cluster_id(), shards, missing)
+        let inventory = client.procedures().back_up(&mut writer, patience, may_be_partial).await?;
+        writer.finish(client.cluster_id(), inventory)
     }
 }
 

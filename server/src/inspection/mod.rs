@@ -5,6 +5,7 @@
 
 mod command_text;
 mod engine;
+mod readable;
 mod report;
 pub mod ring;
 
@@ -16,13 +17,14 @@ use crate::files::{DISK, DataDirError, running_pid};
 use bytes::Bytes;
 use labrpc::Index;
 use labrpc::persister::{self, RecoveryError};
-use shardlab::engine::{Checkpoint, Engine, EngineError, Label, MemoryEngine};
+use readable::Readable;
+use shardlab::engine::EngineError;
 use shardlab::internal::ShardKvMachine;
-use shardlab::raft::{EntryId, Payload, Saved, storage};
-use shardlab::rsm::storage::engine_file;
+use shardlab::internal::cluster::Survivor;
+use shardlab::raft::{Payload, Saved};
 use shardlab::rsm::{Replica, ServiceConfig, StateMachine, UnknownOperation};
 use shardlab::shardkv::{Shard, ShardKv};
-use shardlab::shardmaster::{MasterQuery, MasterSettings, ShardId, ShardMaster};
+use shardlab::shardmaster::{GroupId, MasterQuery, MasterSettings, ShardId, ShardMaster};
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -56,7 +58,8 @@ pub struct Inspection {
     pub problems: Vec<DiskProblem>,
     /// The term, the vote, the latest snapshot and the log after it. `None` if the log is damaged.
     pub saved: Option<Saved>,
-    /// The state of the service after an entry of the log. `None` if a problem prevents this.
+    /// The state of the service after an entry of the log. With corrupt files, it includes only
+    /// the entries that can still be read, and is `None` if there are none.
     pub state: Option<InspectedState>,
 }
 
@@ -118,6 +121,27 @@ pub fn inspect(
     let examine =
         |pid, files: &Contents<'_>| Inspection::of(node.clone(), pid, files, (until, with_keys));
     read_steadily(path, examine, |found| found.problems.is_empty())
+}
+
+/// Reads all that is left of a group on the disk of a server that does not run. Also returns what
+/// is wrong with the files.
+pub(crate) fn read_survivor(
+    path: &Path,
+    node: &NodeIdentity,
+    (name, group): (&str, GroupId),
+) -> Result<(Option<Survivor>, Vec<DiskProblem>), InspectionError> {
+    let examine = |_, contents: &Contents<'_>| {
+        let mut problems = Vec::new();
+        let (_, readable) = Readable::find(contents, &node.disk_owner(), |it| problems.push(it));
+        let survivor = readable.and_then(|readable| {
+            let last = readable.last();
+            let state = replay(group_settings(group, node.shards), &readable, last.index);
+            let state = state.map_err(|error| problems.push(error.problem(&readable.file))).ok()?;
+            Some(Survivor { name: name.into(), last, state })
+        });
+        Ok((survivor, problems))
+    };
+    read_steadily(path, examine, |(_, problems)| problems.is_empty())
 }
 
 /// Examines the files until they are intact, or have not changed meanwhile.
@@ -228,7 +252,6 @@ impl Inspection {
         contents: &Contents<'_>,
         (until, with_keys): (Option<u64>, bool),
     ) -> Result<Inspection, InspectionError> {
-        let content = &contents.files;
         let owner = node.disk_owner();
         let (mut files, mut problems) = contents.verify(&owner);
         let mut report = |problem: DiskProblem| {
@@ -236,71 +259,30 @@ impl Inspection {
                 problems.push(problem);
             }
         };
-        let saved = saved(content, &owner).map_err(&mut report).ok();
-        let start = saved.as_ref().and_then(|saved| {
-            Some((saved, checkpoint(contents, saved.base(), &owner).map_err(&mut report).ok()?))
-        });
+        let (saved, readable) = Readable::find(contents, &owner, &mut report);
         let mut state = None;
         let mut verified = None;
-        if let Some((saved, (file, checkpoint))) = start {
-            let until = until_index(checkpoint.label.index, saved, until)?;
-            let found = service_state(&node, &checkpoint, saved, until, with_keys);
-            state = found.map_err(|error| report(error.problem(&file))).ok();
-            verified = state.is_some().then_some(file);
+        if let Some(readable) = readable {
+            let until = until_index(&readable, until)?;
+            let found = service_state(&node, &readable, until, with_keys);
+            state = found.map_err(|error| report(error.problem(&readable.file))).ok();
+            verified = state.is_some().then_some(readable.file);
         }
         contents.list_engines(&mut files, verified);
         Ok(Inspection { node, pid, files, problems, saved, state })
     }
 }
 
-/// What a server would recover from its log.
-fn saved(content: &BTreeMap<String, Vec<u8>>, owner: &str) -> Result<Saved, DiskProblem> {
-    let records = persister::read_records(content, owner)?.unwrap_or_default();
-    Saved::recover(records.iter()).map_err(|error| {
-        let file = persister::current_log(content).map_or_else(String::new, |(name, _)| name);
-        let message = format!("`{file}`: {error}");
-        DiskProblem { file, offset: None, message, is_repairable: false }
-    })
-}
-
 /// Checks that the state after an entry can be computed. The default is the last entry.
-fn until_index(
-    Index(first): Index,
-    saved: &Saved,
-    until: Option<u64>,
-) -> Result<Index, InspectionError> {
-    let last = saved.last().index.0;
+fn until_index(readable: &Readable, until: Option<u64>) -> Result<Index, InspectionError> {
+    let first = readable.checkpoint.label.index.0;
+    let last = readable.last().index.0;
     match until {
         Some(wanted) if !(first..=last).contains(&wanted) => {
             Err(InspectionError::NotInLog { wanted, first, last })
         }
         until => Ok(Index(until.unwrap_or(last))),
     }
-}
-
-/// The checkpoint from which a server would start, and the name of its file.
-fn checkpoint(
-    contents: &Contents<'_>,
-    base: EntryId,
-    owner: &str,
-) -> Result<(String, Checkpoint), DiskProblem> {
-    let names = Vec::from_iter(contents.sizes.keys().cloned());
-    if let Some(name) = engine_file(&names, base.index) {
-        let opened = engine::open(contents.disk, name, owner);
-        let checkpoint = opened.map_err(|error| engine::problem(name, &error))?;
-        if checkpoint.label.index >= base.index {
-            return Ok((name.clone(), checkpoint));
-        }
-    }
-    let name = String::from("snapshot");
-    if base == EntryId::ZERO {
-        return Ok((name, Checkpoint::default()));
-    }
-    let stream = persister::read_snapshot(&contents.files, storage::snapshot_id(base), owner)?;
-    let label = Label { index: base.index, term: base.term, received: None };
-    let loaded = MemoryEngine::load(label, &stream).and_then(|engine| engine.checkpoint());
-    let checkpoint = loaded.map_err(|error| engine::problem(&name, &error))?;
-    Ok((name, checkpoint))
 }
 
 /// Why the log cannot be applied to a checkpoint.
@@ -329,25 +311,24 @@ impl ReplayError {
 /// The state of the node's service after the entry `until`.
 fn service_state(
     node: &NodeIdentity,
-    checkpoint: &Checkpoint,
-    saved: &Saved,
+    readable: &Readable,
     until: Index,
     with_keys: bool,
 ) -> Result<InspectedState, ReplayError> {
     let (service, mut keys) = match node.role {
         NodeRole::Controller => {
             let settings = MasterSettings { shards: node.shards, ..MasterSettings::default() };
-            let replica = replay::<ShardMaster>(settings, checkpoint, saved, until)?;
+            let replica = replay::<ShardMaster>(settings, readable, until)?;
             (ServiceStatus::from(&replica.query(&MasterQuery(None))), Vec::new())
         }
         NodeRole::Group(group) => {
             let settings = group_settings(group, node.shards);
-            let replica = replay::<ShardKvMachine>(settings, checkpoint, saved, until)?;
+            let replica = replay::<ShardKvMachine>(settings, readable, until)?;
             let keys = if with_keys { keys_of(replica.machine()) } else { Vec::new() };
             (replica.machine().status().into(), keys)
         }
     };
-    checkpoint.view.check()?;
+    readable.checkpoint.view.check()?;
     keys.sort_unstable();
     Ok(InspectedState { applied: until.0, service, keys })
 }
@@ -355,10 +336,10 @@ fn service_state(
 /// Verifies all rows of a checkpoint, and applies the log to it, as a server does.
 fn replay<M: StateMachine>(
     settings: M::Settings,
-    checkpoint: &Checkpoint,
-    saved: &Saved,
+    readable: &Readable,
     until: Index,
 ) -> Result<Replica<M>, ReplayError> {
+    let Readable { checkpoint, entries, .. } = readable;
     let config = ServiceConfig::default();
     let applied = checkpoint.label.index;
     let mut replica = match applied {
@@ -369,8 +350,7 @@ fn replay<M: StateMachine>(
     // A read that has failed explains the rest.
     checkpoint.view.check()?;
     verified.map_err(EngineError::from)?;
-    let entries = saved.entries.iter().skip_while(|entry| entry.id.index <= applied);
-    for entry in entries.take_while(|entry| entry.id.index <= until) {
+    for entry in entries.iter().take_while(|entry| entry.id.index <= until) {
         let command: &[u8] = match &entry.payload {
             Payload::Command(command) => command,
             Payload::Noop | Payload::Membership(_) => &[],

@@ -81,7 +81,7 @@ impl RingInspection {
         let log = self.log.insert(RingLog::read(&records).map_err(unusable)?);
         self.problems.extend(log.refusal.clone().map(unusable));
         let base = EntryId { index: log.checkpoint, ..EntryId::ZERO };
-        let (file, checkpoint) = super::checkpoint(from, base, &self.owner)?;
+        let (file, checkpoint) = super::readable::checkpoint(from, base, &self.owner)?;
         let (mut keys, mut tombstones) = (0, 0);
         let visited = log.visit_objects(&checkpoint, &mut |key, object| {
             if object.is_tombstone() {

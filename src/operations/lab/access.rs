@@ -19,6 +19,7 @@ use labrpc::{Env, NodeId, lock};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use sim_model::internal::{ClusterCall, ClusterStep};
+use std::sync::Mutex;
 use std::time::Duration;
 
 #[derive(Serialize, Deserialize)]
@@ -58,7 +59,8 @@ pub(crate) fn serve(env: Env, server: &rsm::Server, group: u32, servers: Vec<Nod
     });
 }
 
-pub(super) struct LabCluster(pub ClusterCall);
+/// The second field has the servers that answered the first request to all of them, for the oracle.
+pub(super) struct LabCluster(pub ClusterCall, pub Mutex<Option<Vec<NodeId>>>);
 
 impl LabCluster {
     async fn ask<T: DeserializeOwned>(
@@ -108,7 +110,13 @@ impl ClusterAccess for LabCluster {
             let state = self.ask::<ServerState>(id, LabRequest::State, timeout).await;
             ServerReport { id, name: id.to_string(), role: self.role_of_server(id), state }
         };
-        join_all(servers.into_iter().map(report)).boxed()
+        let reports = join_all(servers.into_iter().map(report)).inspect(move |reports| {
+            let answered = reports.iter().filter(|it| it.state.is_some()).map(|it| it.id);
+            if role.is_none() {
+                lock(&self.1).get_or_insert_with(|| answered.collect());
+            }
+        });
+        reports.boxed()
     }
 
     fn request_step<'a>(

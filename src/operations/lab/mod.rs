@@ -8,12 +8,15 @@ pub(crate) use access::serve;
 use super::access::{ClusterError, ClusterProcedures};
 use super::backup::{BackupSink, SavedKey};
 use super::handover::HandoverGoal;
+use super::inventory::{CopyDoubt, Inventory};
+use super::recovery::RecoverySite;
 use super::replacement::ReplacementSite;
 use super::role::NodeRole;
 use super::rollout::advance_rollout;
+use super::survivors::Survivor;
 use crate::procedure::ProcedureError;
 use crate::shardkv::ScanCursor;
-use crate::shardmaster::{ConfigNum, GroupId, ShardId};
+use crate::shardmaster::{ConfigNum, GroupId, ShardId, shard_of};
 use access::{LabCluster, role_of};
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -37,7 +40,7 @@ impl OperatedCluster for LabOperator {
         call: ClusterCall,
     ) -> BoxFuture<'static, Result<ClusterResult, ProcedureFailure>> {
         Box::pin(async move {
-            LabCluster(call).run().await.map_err(|error| match error {
+            LabCluster(call, None.into()).run().await.map_err(|error| match error {
                 ProcedureError::Refused(why) | ProcedureError::Invalid(why) => {
                     ProcedureFailure::Refused(why)
                 }
@@ -79,7 +82,7 @@ impl LabCluster {
             ClusterProcedure::Restore => return self.restore().await,
             ClusterProcedure::Scan { prefix, page } => {
                 let keys = self.scan(prefix, page.into()).await?;
-                return Ok(ClusterResult::Listed { keys, missing: Default::default() });
+                return Ok(ClusterResult::Listed { keys, missing: Default::default(), file: None });
             }
             ClusterProcedure::Watch { prefix, watchers, lasting } => {
                 self.watch(&prefix, watchers, lasting.0).await
@@ -113,47 +116,76 @@ impl LabCluster {
     async fn back_up(&self, partial: bool) -> Result<ClusterResult, ProcedureError> {
         let mut file = MemoryBackup(Vec::new());
         let saved = ClusterProcedures(self).back_up(&mut file, self.0.timeout, partial).await;
-        let (_, missing) = saved.map_err(|error| ProcedureError::Unfinished(error.to_string()))?;
-        Ok(ClusterResult::Listed { keys: self.keep(&file), missing: numbers(missing) })
+        let saved = saved.map_err(|error| ProcedureError::Unfinished(error.to_string()))?;
+        Ok(ClusterResult::Listed {
+            keys: listing(&file.0),
+            missing: numbers(saved.missing()),
+            file: Some(self.keep(&file, &saved)),
+        })
     }
 
     async fn recover(&self) -> Result<ClusterResult, ProcedureError> {
         let mut file = MemoryBackup(Vec::new());
-        let report = ClusterProcedures(self).recover(&mut file).await;
+        let report = ClusterProcedures(self).recover(&mut file, &mut NoFiles).await;
         let report = report.map_err(|error| ProcedureError::Unfinished(error.to_string()))?;
         let report = report.ok_or_else(|| ProcedureError::Refused("no majority is lost".into()))?;
-        let groups = report.lost.into_iter().filter(|lost| lost.role.group().is_some());
+        let saved = report.inventory;
         Ok(ClusterResult::Recovered {
-            keys: self.keep(&file),
-            missing: numbers(report.missing),
-            doubtful: numbers(report.doubtful),
-            survivors: groups.map(|lost| lost.survivor.map(|(server, ..)| server)).collect(),
+            keys: listing(&file.0),
+            partial: numbers(&saved.missing() | &saved.with_doubt(CopyDoubt::Moved)),
+            doubtful: numbers(saved.with_doubt(CopyDoubt::Unconfirmed)),
+            answered: lock(&self.1).clone().unwrap_or_default(),
+            file: self.keep(&file, &saved),
         })
     }
 
-    fn keep(&self, file: &MemoryBackup) -> ClusterListing {
-        let bytes = labgob::encode(&file.0).expect("a simulated store is small");
-        lock(&self.0.files).backups.push(bytes.into());
-        listing(&file.0)
+    /// Returns the number of the file.
+    fn keep(&self, file: &MemoryBackup, inventory: &Inventory) -> usize {
+        let bytes = labgob::encode(&(&file.0, inventory)).expect("a simulated store is small");
+        let mut files = lock(&self.0.files);
+        files.backups.push(bytes.into());
+        files.backups.len() - 1
+    }
+
+    /// The keys of the latest backup. If that is partial or doubtful, the latest one that is
+    /// neither serves as `--rest-from`. Also returns the numbers of the files.
+    fn keys_to_restore(&self) -> Option<(Vec<SavedKey>, Vec<usize>)> {
+        let backups = lock(&self.0.files).backups.clone();
+        let mut files = backups.iter().enumerate().rev().filter_map(|(nth, file)| {
+            let (keys, inventory) = labgob::decode::<(Vec<SavedKey>, Inventory)>(file).ok()?;
+            Some((nth, keys, inventory))
+        });
+        let is_sound =
+            |it: &Inventory| !it.is_partial() && it.with_doubt(CopyDoubt::Unconfirmed).is_empty();
+        let (first, mut keys, own) = files.next()?;
+        let rest = files.find(|(.., it)| is_sound(it)).filter(|_| !is_sound(&own));
+        let Some((second, rest_keys, rest)) = rest else { return Some((keys, vec![first])) };
+        let choice = own.choose(&rest, &self.0.env.tuning());
+        let is_own = |saved: &SavedKey| choice.first.contains(&shard_of(&saved.key, own.shards));
+        keys.retain(is_own);
+        keys.extend(rest_keys.into_iter().filter(|saved| !is_own(saved)));
+        Some((keys, vec![first, second]))
     }
 
     async fn restore(&self) -> Result<ClusterResult, ProcedureError> {
-        let backups = lock(&self.0.files).backups.clone();
-        let keys = backups.last().and_then(|file| labgob::decode::<Vec<SavedKey>>(file).ok());
-        let mut keys = keys.ok_or_else(|| ProcedureError::Refused("there is no backup".into()))?;
-        let prefix = format!("{RESTORED}{}/", backups.len());
+        let chosen = self.keys_to_restore();
+        let (mut keys, files) =
+            chosen.ok_or_else(|| ProcedureError::Refused("there is no backup".into()))?;
+        let prefix = format!("{RESTORED}{}/", files[0] + 1);
         keys.retain(|saved| {
             saved.ttl_millis.is_none() && !saved.key.starts_with(RESTORED.as_bytes())
         });
-        keys.iter_mut().for_each(|it| it.key = [prefix.as_bytes(), &it.key].concat().into());
         let mut saved = listing(&keys);
+        keys.iter_mut().for_each(|it| it.key = [prefix.as_bytes(), &it.key].concat().into());
         let mut keys = keys.into_iter().peekable();
         let parts = std::iter::from_fn(|| {
             keys.peek().is_some().then(|| Ok(keys.by_ref().take(PART_KEYS).collect()))
         });
         ClusterProcedures(self).restore(parts, ProcedureError::from).await?;
         saved.sort();
-        Ok(ClusterResult::Restored { saved, found: self.scan(prefix, u64::MAX).await? })
+        let found = self.scan(prefix.clone(), u64::MAX).await?.into_iter();
+        let found = found.map(|(key, value)| (key.slice(prefix.len()..), value)).collect();
+        Ok(ClusterResult::Restored { saved, found, files })
     }
 
     async fn scan(&self, prefix: String, page: u64) -> Result<ClusterListing, ClusterError> {
@@ -197,6 +229,21 @@ impl BackupSink for MemoryBackup {
         self.0.truncate(position);
         Ok(())
     }
+}
+
+/// A simulated operator reads no disks.
+struct NoFiles;
+
+impl RecoverySite for NoFiles {
+    fn read_stopped(&mut self, _: GroupId) -> Vec<Survivor> {
+        Vec::new()
+    }
+
+    fn shard_count(&self) -> Option<u32> {
+        None
+    }
+
+    fn show_wait(&mut self, _: &str) {}
 }
 
 struct SpareServer<'a> {

@@ -1,5 +1,7 @@
 //! `shardlab cluster backup` and `cluster restore`.
 
+use super::coverage::{describe_gap, keys, print_limits};
+use super::rest_from::{Preference, RestFrom};
 use super::up::{self, UpArgs};
 use crate::commands::backup_file::{BackupInput, BackupOutput, input_path};
 use crate::commands::disks::with_disk_warnings;
@@ -9,8 +11,11 @@ use crate::commands::tls_args::TlsArgs;
 use crate::commands::{CliError, CliResult, positive_duration, print};
 use bytesize::ByteSize;
 use clap::Parser;
+use server::ServiceStatus;
 use server::backup::{self, BackupError, Coverage, Summary};
-use server::client::Client;
+use server::client::{Client, ClientError};
+use server::internal::{fullest_neighbor, inventory};
+use shardlab::internal::cluster::{ClusterProcedures, GroupView};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -61,12 +66,18 @@ fn optional_dir(dir: clap::Arg) -> clap::Arg {
 pub struct RestoreArgs {
     /// File or pipe to read, as written by `cluster backup`. Use `-` for standard input.
     file: PathBuf,
-    /// Accept a partial backup. Keys in the missing shards are not restored.
+    /// Accept a partial backup. Keys in the missing shards are not restored, and outdated shards
+    /// are restored as they are.
     #[arg(long)]
     partial: bool,
-    /// Accept a partial backup, and fill in its missing shards from this complete backup.
+    /// Accept a partial backup, and take each shard from this complete backup if FILE lacks the
+    /// shard or has an older copy.
     #[arg(long, value_name = "FILE")]
     rest_from: Option<PathBuf>,
+    /// The file to take a shard from if its copies cannot be compared, because release 0.1.3 or
+    /// earlier wrote one of the files [default: `file`, unless that copy comes from a recovery]
+    #[arg(long, value_name = "WHICH", requires = "rest_from")]
+    prefer: Option<Preference>,
     #[command(flatten)]
     cluster: UpArgs,
     /// Restore into the empty cluster that this node belongs to, instead of creating a new one.
@@ -95,57 +106,72 @@ impl From<BackupError> for CliError {
     }
 }
 
-fn keys(count: u64) -> String {
-    format!("{count} {}", if count == 1 { "key" } else { "keys" })
-}
-
 fn describe(summary: Summary) -> String {
     format!("{} ({}) of cluster {}", keys(summary.keys), ByteSize(summary.bytes), summary.cluster)
-}
-
-/// Says what a backup lacks; `None` if it is complete.
-fn describe_gap(Coverage { summary, missing, .. }: &Coverage) -> Option<String> {
-    let shards = Vec::from_iter(missing.iter().map(|shard| shard.0));
-    let runs = shards.chunk_by(|shard, next| shard + 1 == *next).map(|run| match run {
-        [first, .., last] => format!("{first}-{last}"),
-        _ => run[0].to_string(),
-    });
-    let count = shards.len();
-    let all = summary.shards;
-    let runs = Vec::from_iter(runs).join(", ");
-    (count > 0).then(|| format!("the backup is partial: it lacks {count} of {all} shards ({runs})"))
-}
-
-fn print_gap(coverage: &Coverage) -> CliResult {
-    describe_gap(coverage).map_or(Ok(()), |gap| print(gap + "\n"))
 }
 
 pub async fn backup(BackupArgs { file, verify, partial, cluster }: &BackupArgs) -> CliResult {
     if *verify {
         let file = input_path(file);
         let coverage = backup::examine(file)?;
-        if !*partial && let Some(gap) = describe_gap(&coverage) {
+        if !*partial && let Some(gap) = describe_gap(inventory(&coverage)) {
             return Err(CliError::failed(format!("{gap}; accept that with --partial")));
         }
         print(format!("`{}` is intact: {}\n", file.display(), describe(coverage.summary)))?;
-        return print_gap(&coverage);
+        return print_limits(inventory(&coverage));
     }
     let output = BackupOutput::new(file)?;
     let (client, _) = cluster.connect().await?;
     let file = &output.path;
-    let saved = |summary| output.report_saved(&describe(summary));
-    if *partial {
-        let coverage = backup::save_available(&client, file, cluster.timeout).await?;
-        saved(coverage.summary)?;
-        return describe_gap(&coverage).map_or(Ok(()), |gap| output.report(&gap));
+    let saved = if *partial {
+        let coverage =
+            with_disk_warnings(&client, backup::save_available(&client, file, cluster.timeout))
+                .await;
+        coverage.map(|coverage| (coverage.summary, describe_gap(inventory(&coverage))))
+    } else {
+        with_disk_warnings(&client, backup::save(&client, file, cluster.timeout))
+            .await
+            .map(|summary| (summary, None))
+    };
+    let (summary, gap) = match saved {
+        Err(CliError::Unknown(error)) => {
+            let advice = other_ways(&ClusterProcedures(&client).survey().await, *partial);
+            return Err(CliError::unknown(error + &advice));
+        }
+        saved => saved?,
+    };
+    output.report_saved(&describe(summary))?;
+    gap.map_or(Ok(()), |gap| output.report(&gap))?;
+    if let Some((node, space)) = fullest_neighbor(&client, file).await
+        && space <= summary.bytes
+    {
+        userio::errln!(
+            "warning: the backup is on the disk of {node}, which has space for only {} of new \
+             data; move the backup to another file system",
+            ByteSize(space)
+        );
     }
-    match with_disk_warnings(&client, backup::save(&client, file, cluster.timeout)).await {
-        Err(CliError::Unknown(error)) => Err(CliError::unknown(format!(
-            "{error}, or save the healthy groups with --partial; after the loss of a majority, use \
-                 `cluster recover`"
-        ))),
-        result => saved(result?),
+    Ok(())
+}
+
+/// The commands that can work after a backup has failed, as the end of an error.
+fn other_ways(views: &[GroupView], is_partial: bool) -> String {
+    let mut advice = String::new();
+    let serves_shards = |view: &GroupView| {
+        let service = view.leader().and_then(|leader| leader.service.as_ref());
+        matches!(service, Some(ServiceStatus::Group { owned, .. }) if !owned.is_empty())
+    };
+    if !is_partial && views.iter().any(serves_shards) {
+        advice += ", or save the healthy groups with --partial";
     }
+    // This is the condition under which `cluster recover` does anything.
+    if let Some(lost) = views.iter().find(|it| it.lacks_majority()) {
+        advice += &format!(
+            "; {} has no majority, so use `cluster recover` if its servers are lost for good",
+            lost.role
+        );
+    }
+    advice
 }
 
 pub async fn restore(mut args: RestoreArgs) -> CliResult {
@@ -157,10 +183,17 @@ pub async fn restore(mut args: RestoreArgs) -> CliResult {
         return print(format!("restored {} to cluster {id}\n", describe(restored)));
     }
     args.cluster.shards = args.cluster.shards.or(Some(files.coverage.summary.shards));
-    let (id, restored) =
-        up::restore(&args.cluster, async |client| files.fill(client).await).await?;
-    let restored = describe(restored);
     let dir = userio::path::quoted(&args.cluster.dir);
+    let explain = |error| match error {
+        RestoreError::OutOfSpace => CliError::failed(format!(
+            "the new cluster is out of disk space: remove {dir}, and restore to a larger file \
+             system"
+        )),
+        RestoreError::Other(error) => error,
+    };
+    let fill = async |client: &Client| files.fill(client).await.map_err(explain);
+    let (id, restored) = up::restore(&args.cluster, fill).await?;
+    let restored = describe(restored);
     print(format!("restored {restored} as cluster {id}; start it with `cluster up --dir {dir}`\n"))
 }
 
@@ -209,7 +242,7 @@ impl RestoreArgs {
 struct RestoreFiles {
     backup: BackupInput,
     coverage: Coverage,
-    rest: Option<BackupInput>,
+    rest: Option<RestFrom>,
 }
 
 impl RestoreFiles {
@@ -221,38 +254,29 @@ impl RestoreFiles {
         }
         let backup = BackupInput::open(&args.file)?;
         let coverage = backup.check(backup::examine)?;
-        let rest = args.rest_from.as_deref().map(BackupInput::open).transpose()?;
-        if let Some(rest) = &rest {
-            let own = coverage.summary.cluster;
-            let other = rest.check(backup::verify)?.cluster;
-            if own != other {
-                let file = backup.name();
-                let rest = rest.name();
-                return Err(CliError::failed(format!(
-                    "`{file}` is of cluster {own}, but `{rest}` is of cluster {other}: --rest-from \
-                     needs a backup of the same cluster"
-                )));
-            }
-        } else if let Some(gap) = describe_gap(&coverage).filter(|_| !args.partial) {
+        let rest = args.rest_from.as_deref();
+        let rest = rest.map(|rest| RestFrom::examine((&backup, &coverage), rest, args.prefer));
+        let rest = rest.transpose()?;
+        if let Some(gap) = describe_gap(inventory(&coverage))
+            && rest.is_none()
+            && !args.partial
+        {
             return Err(CliError::failed(format!(
-                "{gap}; take them from an older backup with --rest-from FILE, or do without them \
-                 with --partial"
+                "{gap}; complete it from another backup with --rest-from FILE, or accept that with \
+                 --partial"
             )));
         }
         Ok(RestoreFiles { backup, coverage, rest })
     }
 
     /// Returns the totals of both files.
-    async fn fill(&self, client: &Client) -> Result<Summary, CliError> {
-        let coverage = &self.coverage;
-        let own = self.coverage.summary;
+    async fn fill(&self, client: &Client) -> Result<Summary, RestoreError> {
+        if let Some(rest) = &self.rest {
+            return rest.fill(client, (&self.backup, &self.coverage)).await;
+        }
         backup::restore(client, self.backup.path()).await?;
-        print_gap(coverage)?;
-        let Some(rest) = &self.rest else { return Ok(own) };
-        let taken = rest.check(|path| server::internal::measure_rest(path, coverage))?;
-        let count = backup::restore_rest(client, rest.path(), coverage).await?;
-        print(format!("took {} of the missing shards from `{}`\n", keys(count), rest.name()))?;
-        Ok(Summary { keys: own.keys + taken.keys, bytes: own.bytes + taken.bytes, ..own })
+        print_limits(inventory(&self.coverage))?;
+        Ok(self.coverage.summary)
     }
 
     /// Also returns the id of the cluster.
@@ -272,11 +296,40 @@ impl RestoreFiles {
                 keys(count)
             )));
         }
-        self.fill(&client).await.map(|restored| (id, restored)).map_err(|error| {
-            let reason = error.message();
-            CliError::unknown(format!(
-                "the restore is unfinished, so repeat it with --force: {reason}"
-            ))
-        })
+        let restored = self.fill(&client).await.map_err(|error| match error {
+            RestoreError::OutOfSpace => CliError::unknown(
+                "the restore is unfinished, because the cluster is out of disk space: enlarge its \
+                 disks (see `cluster status`), and then repeat the restore with --force",
+            ),
+            RestoreError::Other(error) => CliError::unknown(format!(
+                "the restore is unfinished, so repeat it with --force: {}",
+                error.message()
+            )),
+        });
+        Ok((id, restored?))
+    }
+}
+
+/// Why a restore has stopped halfway.
+pub(super) enum RestoreError {
+    /// Repeating the restore would fail in the same way.
+    OutOfSpace,
+    Other(CliError),
+}
+
+impl From<BackupError> for RestoreError {
+    fn from(error: BackupError) -> RestoreError {
+        match error {
+            BackupError::Client(ClientError::TooLarge(it)) if it.is_lack_of_room() => {
+                RestoreError::OutOfSpace
+            }
+            other => RestoreError::Other(other.into()),
+        }
+    }
+}
+
+impl From<CliError> for RestoreError {
+    fn from(error: CliError) -> RestoreError {
+        RestoreError::Other(error)
     }
 }

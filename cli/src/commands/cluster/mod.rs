@@ -1,11 +1,13 @@
 //! `shardlab cluster`: manages the nodes of a cluster and the assignment of shards to groups.
 
 mod backup;
+mod coverage;
 mod health;
 mod members;
 mod protocol_args;
 mod recover;
 mod requests;
+mod rest_from;
 mod shards;
 mod top;
 mod up;

@@ -1,14 +1,16 @@
 //! `shardlab cluster recover`: the way back from a lost majority.
 
+use super::coverage::{describe_gap, describe_unconfirmed, keys};
 use crate::commands::backup_file::BackupOutput;
-use crate::commands::target::ClusterArgs;
+use crate::commands::local::{LocalCluster, variable};
+use crate::commands::target::{ClusterArgs, SECRET};
 use crate::commands::{CliError, CliResult, print};
 use clap::Parser;
 use server::backup::BackupError;
-use server::internal::save_survivors;
-use shardlab::shardmaster::ShardId;
-use std::collections::BTreeSet;
+use server::internal::{ClusterDocument, StoppedServers, save_survivors};
+use shardlab::internal::cluster::{CopyDoubt, Inventory};
 use std::path::PathBuf;
+use userio::path::quoted;
 
 /// Salvage all keys after a group or the controller has permanently lost its majority.
 ///
@@ -20,25 +22,36 @@ use std::path::PathBuf;
 /// old cluster cannot be used with the new one.
 #[derive(Parser)]
 pub(super) struct RecoverArgs {
-    /// Write the backup to this file, which must not exist.
+    /// Write the backup to this file, which must not exist. Use `-` for standard output.
     #[arg(required_unless_present = "dry_run")]
     file: Option<PathBuf>,
     /// Report what can be saved and what may be lost, without writing a backup.
     #[arg(long)]
     dry_run: bool,
+    /// Also read the data directory of a stopped server, or a copy of it. If it is corrupt, the
+    /// command saves what is still readable. You can repeat the option [default: the corrupt
+    /// directories of a local cluster]
+    #[arg(long, value_name = "DIR")]
+    from_disk: Vec<PathBuf>,
     #[command(flatten)]
     cluster: ClusterArgs,
 }
 
-pub(super) async fn recover(RecoverArgs { file, dry_run, cluster }: &RecoverArgs) -> CliResult {
+pub(super) async fn recover(args: &RecoverArgs) -> CliResult {
+    let RecoverArgs { file, dry_run, from_disk, cluster } = args;
+    let output = file.as_deref().filter(|_| !dry_run).map(BackupOutput::new).transpose()?;
     // An earlier backup may have more than the survivors.
-    if let Some(file) = file.as_ref().filter(|file| file.is_file()) {
+    if let Some(file) = file.as_ref().filter(|file| file.as_os_str() != "-" && file.is_file())
+        && !output.as_ref().is_some_and(|it| it.is_standard_output)
+    {
         return Err(CliError::usage(format!("`{}` exists: use a new file", file.display())));
     }
-    let file = file.as_deref().filter(|_| !dry_run);
-    let output = file.map(BackupOutput::new).transpose()?;
-    let (client, _) = cluster.connect().await?;
-    let saved = save_survivors(&client, output.as_ref().map(|it| &*it.path)).await;
+    let (client, local) = cluster.connect().await?;
+    let nodes = local.iter().flat_map(|local| local.document.config.nodes.values());
+    let dirs = Vec::from_iter(nodes.map(|node| node.dir.clone()));
+    let mut stopped =
+        StoppedServers::new(&client, [from_disk, &dirs], |it| userio::errln!("{it}"))?;
+    let saved = save_survivors(&client, output.as_ref().map(|it| &*it.path), &mut stopped).await;
     let saved = saved.map_err(|error| match error {
         BackupError::Unavailable(group, _) => CliError::unknown(format!(
             "a server of {group} runs, but does not send its data: repeat the command; if the \
@@ -46,31 +59,63 @@ pub(super) async fn recover(RecoverArgs { file, dry_run, cluster }: &RecoverArgs
         )),
         other => other.into(),
     });
-    let Some((report, keys)) = saved? else {
+    let Some((report, count)) = saved? else {
         return Err(CliError::failed(
             "nothing to recover: the controller and all groups have a majority; use `cluster backup`",
         ));
     };
     let mut lines = Vec::from_iter(report.lost.iter().map(ToString::to_string));
-    lines.extend(describe(&report.doubtful, "may lack the latest writes, and have deleted keys"));
-    lines.extend(describe(&report.missing, "have no copy on any running server"));
-    let keys = format!("{keys} {}", if keys == 1 { "key" } else { "keys" });
-    match file.map(userio::path::quoted) {
-        None => lines.push(format!("would save {keys}; nothing has changed")),
-        Some(file) => {
-            let rest = if report.missing.is_empty() { "" } else { " --rest-from OLDER_BACKUP" };
-            lines.push(format!("saved {keys} to {file}"));
-            lines.push(format!(
-                "stop this cluster but keep its files, and continue with `cluster restore {file}{rest} \
-                 --dir NEW_DIR`"
-            ));
-        }
-    }
-    let report = lines.join("\n");
-    output.map_or_else(|| print(format!("{report}\n")), |output| output.report(&report))
+    lines.extend(describe_unconfirmed(&report.inventory));
+    lines.extend(describe_gap(&report.inventory));
+    let Some(output) = output else {
+        lines.push(format!("would save {}; nothing has changed", keys(count)));
+        return print(lines.join("\n") + "\n");
+    };
+    output.report(&lines.join("\n"))?;
+    output.report_saved(&keys(count))?;
+    let is_file = !output.is_standard_output && output.path.is_file();
+    let file = if is_file { quoted(&output.path) } else { "FILE".into() };
+    let protection = match &local {
+        Some(local) => configured_protection(local),
+        None => protection_of_connection(cluster)?,
+    };
+    output.report(&next_step(&file, &report.inventory, &protection))
 }
 
-fn describe(shards: &BTreeSet<ShardId>, state: &str) -> Option<String> {
-    let numbers = Vec::from_iter(shards.iter().map(|shard| shard.0.to_string())).join(", ");
-    (!shards.is_empty()).then(|| format!("these shards {state}: {numbers}"))
+fn next_step(file: &str, saved: &Inventory, protection: &str) -> String {
+    let rest = if saved.is_partial() { " --rest-from LATEST_BACKUP" } else { "" };
+    let other_way = if saved.is_partial() {
+        "; if you have no backup, use --partial instead of --rest-from"
+    } else if saved.with_doubt(CopyDoubt::Unconfirmed).is_empty() {
+        ""
+    } else {
+        "; if you have a backup, add `--rest-from BACKUP`, because it may be newer"
+    };
+    format!(
+        "stop this cluster but keep its files, and continue with `cluster restore {file}{rest} \
+         --dir NEW_DIR{protection}`, adding options such as --groups and --http as \
+         needed{other_way}"
+    )
+}
+
+/// The options that protect a new cluster at least as well as this one.
+fn configured_protection(local: &LocalCluster) -> String {
+    let ClusterDocument { config, grpc } = &local.document;
+    let tls = if config.http.tls || grpc.tls || config.redis.tls || config.memcached.tls {
+        " --tls-all"
+    } else if config.tls.is_some() {
+        " --tls"
+    } else {
+        ""
+    };
+    let secret = config.secret_file.as_ref().map(|file| format!(" --secret-file {}", quoted(file)));
+    format!("{tls}{}", secret.unwrap_or_default())
+}
+
+/// Likewise without the configuration. The clients' ports may have had TLS too.
+fn protection_of_connection(cluster: &ClusterArgs) -> Result<String, CliError> {
+    let tls = if cluster.tls.files()?.is_some() { " --tls-all" } else { "" };
+    let secret = cluster.secret_file.as_ref().map(quoted);
+    let secret = secret.or_else(|| variable(SECRET).map(|_| "SECRET_FILE".into()));
+    Ok(format!("{tls}{}", secret.map(|file| format!(" --secret-file {file}")).unwrap_or_default()))
 }

@@ -58,7 +58,7 @@ fn a_newer_backup_is_refused() {
     let sandbox = Sandbox::new("newer-backup");
     let mut backup = Vec::new();
     // Part 0 is a header.
-    labgob::frame::append(&mut backup, &labgob::encode(&(0, 0, "shardlab backup 3")).unwrap());
+    labgob::frame::append(&mut backup, &labgob::encode(&(0, 0, "shardlab backup 4")).unwrap());
     fs::write(sandbox.root.join("backup"), backup).unwrap();
-    assert_refused(&sandbox, 3, &["cluster restore backup --dir data"]);
+    assert_refused(&sandbox, 4, &["cluster restore backup --dir data"]);
 }

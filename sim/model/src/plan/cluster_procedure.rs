@@ -39,7 +39,8 @@ pub enum ClusterProcedure {
         partial: bool,
     },
     /// Restores the latest backup that any operator has completed, under a prefix of its own, and
-    /// then reads those keys.
+    /// then reads those keys. If that backup is partial or comes from a recovery, the latest
+    /// complete one serves as `--rest-from`.
     Restore,
     /// Saves a backup after the loss of a majority.
     Recover,

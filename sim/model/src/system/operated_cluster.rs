@@ -69,18 +69,21 @@ pub enum ClusterResult {
     HandedOver(u64),
     /// The servers that the controller lists for the group after a change of its members.
     Announced(Vec<NodeId>),
-    /// The keys of a backup or of a scan, except those of the `missing` shards.
-    Listed { keys: ClusterListing, missing: BTreeSet<u32> },
-    /// Like `Listed`. The `doubtful` shards may lack what the `survivors` have not received: one
-    /// for each group without a majority, if it has one.
+    /// The keys of a backup or of a scan, except those of the `missing` shards. `file` is the
+    /// position of a backup in [`ClusterFiles::backups`].
+    Listed { keys: ClusterListing, missing: BTreeSet<u32>, file: Option<usize> },
+    /// Like `Listed`. The file admits that it is `partial` in some shards, and that `doubtful` ones
+    /// may lack the latest writes. The network delivered the statuses of the `answered` servers.
     Recovered {
         keys: ClusterListing,
-        missing: BTreeSet<u32>,
+        partial: BTreeSet<u32>,
         doubtful: BTreeSet<u32>,
-        survivors: Vec<Option<NodeId>>,
+        answered: Vec<NodeId>,
+        file: usize,
     },
-    /// The keys of a backup, and what a scan has found after their restoration.
-    Restored { saved: ClusterListing, found: ClusterListing },
+    /// The keys that were taken from these `files`, and what a scan has found after their
+    /// restoration.
+    Restored { saved: ClusterListing, found: ClusterListing, files: Vec<usize> },
 }
 
 /// What happens during a procedure.

@@ -75,7 +75,9 @@ fn swarm(builder: &mut PlanBuilder) -> Plan {
     stage.add_operator(joins.into());
     stage.add_faults();
     tell(&mut stage);
-    plan.sleep(DURATION);
+    let mut rng = stage.builder.separate_rng("disaster");
+    let extra = if rng.chance(250_000) { disaster(&mut stage, &mut rng) } else { 0 };
+    plan.sleep(SimDuration(DURATION.0 + SimDuration::millis(extra).0));
     plan
 }
 
@@ -262,6 +264,51 @@ fn lost_majority(stage: &mut ClusterStage<'_>) {
     stage.add_operator(vec![recovery, restore]);
     let commands = (0..4).map(|_| stage.handover(2_500)).collect();
     stage.add_later(commands);
+}
+
+/// Can follow any story. A server goes down, and misses writes, moves and a backup. Then it is all
+/// that is left of its group. Returns the milliseconds that this takes.
+fn disaster(stage: &mut ClusterStage<'_>, rng: &mut Rng) -> u64 {
+    const LOSS: u64 = 7_000;
+    const RETURN: u64 = 12_000;
+    let start = DURATION.0.as_millis() as u64;
+    let (group, other) = *rng.pick(&[(2, 3), (3, 2)]);
+    let survivor = s(rng.pick(&stage.plan.voter_ids(group)).0);
+    let down = *rng.pick(&[0, 0, 1_000, LOSS - 500]);
+    stage.at(start + down, Action::Crash { who: survivor.clone(), power: true });
+    for (lost, chance) in [(group, 1_000_000), (other, 500_000), (1, 200_000)] {
+        if rng.chance(chance) {
+            for server in stage.plan.voter_ids(lost) {
+                stage.at(start + LOSS, Action::Crash { who: s(server.0), power: true });
+                stage.at(start + RETURN, Action::Restart(s(server.0)));
+            }
+        }
+    }
+    stage.at(start + LOSS + 100, Action::Restart(survivor));
+    let put = |nth: u64| Op::Kv {
+        after: SimDuration::millis(if nth == 0 { start } else { 250 }),
+        op: KvOp::Put { key: format!("late{nth}"), value: "v".into() },
+    };
+    let ops = (0..20).map(put).collect();
+    stage.plan.clients.push(Client { ops, ..idle_client(Selector::All) });
+    let shard = rng.below(stage.plan.knobs.shards.into()) as u32;
+    let changes = [
+        ClusterProcedure::Move { shard, group: other, force: false },
+        ClusterProcedure::Leave { group, force: false },
+    ];
+    for (after, run) in [
+        (100, rng.pick(&changes).clone()),
+        (rng.in_range(500..=3_000), ClusterProcedure::Backup { partial: false }),
+        (LOSS + 1_000, ClusterProcedure::Recover),
+        (RETURN + 1_000, ClusterProcedure::Restore),
+    ] {
+        let after = SimDuration::millis(start + after);
+        let command = OperatorCommand::new(after, Procedure::Cluster(run));
+        let timeout = SimDuration::secs(3);
+        stage.add_operator(vec![OperatorCommand { timeout, retries: 1, ..command }]);
+    }
+    stage.plan.sampled.push("operators: then only one server of a group survives".into());
+    RETURN + 2_000
 }
 
 /// Shards move to a group, and their earlier owners are never told to delete them.

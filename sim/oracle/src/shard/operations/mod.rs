@@ -1,14 +1,16 @@
 //! The checks of the procedures of a sharded cluster. They compare what a procedure reports with
 //! what the clients have seen and what the groups have committed.
 
+mod copies;
 mod handovers;
 mod watchers;
 mod writes;
 
+use copies::{Copies, Freshness};
 use handovers::Handovers;
 use history::internal::KvCall;
 use labrpc::sim::NodeSet;
-use labrpc::{Event, NodeId, Time};
+use labrpc::{Event, Index, NodeId, Time};
 use sim_model::internal::{ClusterListing, ClusterProcedure, ClusterResult, ClusterStep};
 use sim_model::plan::Plan;
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,8 +31,8 @@ const LATE_REQUEST: Duration = Duration::from_secs(1);
 struct ClusterAttempt {
     procedure: ClusterProcedure,
     began: Time,
-    /// The servers that had all committed entries of their groups then.
-    complete: NodeSet,
+    /// For a recovery: each server had on its disk what its group had committed before this time.
+    complete_until: BTreeMap<NodeId, Time>,
     /// The committed voters of all groups since then.
     voters: Vec<NodeSet>,
     watchers: BTreeMap<u32, WatcherRecord>,
@@ -41,6 +43,7 @@ pub struct ClusterOracle {
     plan: Arc<Plan>,
     writes: ClientWrites,
     handovers: Handovers,
+    copies: Copies,
     /// By operator.
     attempts: BTreeMap<NodeId, ClusterAttempt>,
     /// The group, the beginning and the end of each finished attempt to change members.
@@ -62,6 +65,7 @@ impl ClusterOracle {
             plan,
             writes: ClientWrites::default(),
             handovers: Handovers::default(),
+            copies: Copies::default(),
             attempts: BTreeMap::new(),
             past_changes: Vec::new(),
             joined_at: BTreeMap::new(),
@@ -87,12 +91,14 @@ impl ClusterOracle {
     }
 
     /// The first server of a group has applied an entry with this effect on shards.
-    pub fn shard_event(&mut self, event: &Event) -> Judged {
+    pub fn shard_event(&mut self, now: Time, event: &Event) -> Judged {
+        self.copies.event(now, event);
         self.handovers.event(event).map_err(|detail| (OUTCOME, detail))
     }
 
-    /// These are the committed voters of a group.
-    pub fn committed(&mut self, group: u32, voters: NodeSet) {
+    /// These are the commit index and the committed voters of a group.
+    pub fn committed(&mut self, now: Time, group: u32, index: Index, voters: NodeSet) {
+        self.copies.committed(now, group, index);
         if self.voters.insert(group, voters) != Some(voters) {
             self.attempts.values_mut().for_each(|attempt| attempt.voters.push(voters));
         }
@@ -127,17 +133,27 @@ impl ClusterOracle {
         }
     }
 
-    /// An attempt begins. The `complete` servers have all committed entries on their disks.
+    /// An attempt begins. `holds` tells whether a server's disk has a committed entry.
     pub fn began(
         &mut self,
         now: Time,
         operator: NodeId,
         procedure: ClusterProcedure,
-        complete: NodeSet,
+        holds: &dyn Fn(NodeId, Index) -> bool,
     ) {
-        let (voters, watchers) = (self.voters.values().copied().collect(), BTreeMap::new());
-        self.attempts
-            .insert(operator, ClusterAttempt { procedure, began: now, complete, voters, watchers });
+        let mut complete_until = BTreeMap::new();
+        if procedure == ClusterProcedure::Recover {
+            for group in 1..=self.plan.groups {
+                for server in self.plan.group_servers(group) {
+                    let behind = self.copies.behind_since(group, |index| holds(server, index));
+                    complete_until.insert(server, behind.unwrap_or(now));
+                }
+            }
+        }
+        let voters = self.voters.values().copied().collect();
+        let watchers = BTreeMap::new();
+        let attempt = ClusterAttempt { procedure, began: now, complete_until, voters, watchers };
+        self.attempts.insert(operator, attempt);
     }
 
     /// An attempt ends, in any way.
@@ -202,28 +218,14 @@ impl ClusterOracle {
             let judged = self.check_announcement(attempt, servers.iter().copied().collect());
             judged.map_err(|what| (OUTCOME, format!("{success}, but {what}")))?;
         }
+        let saved = self.check_keys(attempt, result, shard_of);
+        let saved = saved.map_err(|what| (COMPLETE, format!("{success}, but {what}")))?;
+        if let Some((file, freshness)) = saved {
+            self.copies.saved(file, freshness);
+        }
         match (&attempt.procedure, result) {
             (procedure, ClusterResult::HandedOver(config)) => {
                 self.handovers.claim(procedure.clone(), *config).map_err(|detail| (OUTCOME, detail))
-            }
-            (_, ClusterResult::Listed { keys, missing }) => {
-                let judged =
-                    self.check_listing(attempt, keys, [missing, &BTreeSet::new()], shard_of);
-                judged.map_err(|what| (COMPLETE, format!("{success}, but {what}")))
-            }
-            (_, ClusterResult::Recovered { keys, missing, doubtful, survivors }) => {
-                let is_complete =
-                    |it: &Option<NodeId>| it.is_some_and(|it| attempt.complete.contains(it));
-                let none = BTreeSet::new();
-                let doubtful = if survivors.iter().all(is_complete) { &none } else { doubtful };
-                let judged = self.check_listing(attempt, keys, [missing, doubtful], shard_of);
-                judged.map_err(|what| (COMPLETE, format!("{success}, but {what}")))
-            }
-            (_, ClusterResult::Restored { saved, found }) if saved != found => {
-                let (saved, found) = (saved.len(), found.len());
-                let what =
-                    format!("the {found} keys that it covers differ from the {saved} saved ones");
-                Err((COMPLETE, format!("{success}, but {what}")))
             }
             (ClusterProcedure::Members { voters, .. }, _)
                 if !attempt.voters.contains(&voters.iter().copied().collect()) =>
@@ -271,18 +273,84 @@ impl ClusterOracle {
         Err(format!("the controller lists {listed}, and the voters are {}", self.voters[&group]))
     }
 
+    /// Judges the keys in a result. For a backup, returns its file and how new it is.
+    fn check_keys(
+        &self,
+        attempt: &ClusterAttempt,
+        result: &ClusterResult,
+        shard_of: &dyn Fn(&[u8]) -> Option<u32>,
+    ) -> Result<Option<(usize, Freshness)>, String> {
+        let all = 0..self.plan.knobs.shards;
+        let mut freshness = Freshness::default();
+        let (keys, file) = match result {
+            ClusterResult::Listed { keys, missing, file } => {
+                let is_partial = attempt.procedure == ClusterProcedure::Backup { partial: true };
+                if !is_partial && !missing.is_empty() {
+                    return Err(format!("it lacks {} shards", missing.len()));
+                }
+                freshness.require(all.filter(|shard| !missing.contains(shard)), attempt.began);
+                (keys, *file)
+            }
+            ClusterResult::Recovered { keys, partial, doubtful, answered, file } => {
+                freshness = self.recoverable(attempt, answered, partial)?;
+                // The report can only add to what is required.
+                let is_current = |it: &u32| !partial.contains(it) && !doubtful.contains(it);
+                freshness.require(all.filter(is_current), attempt.began);
+                (keys, Some(*file))
+            }
+            ClusterResult::Restored { saved, found, .. } if saved != found => {
+                return Err(format!(
+                    "the {} keys that it covers differ from the {} saved ones",
+                    found.len(),
+                    saved.len()
+                ));
+            }
+            ClusterResult::Restored { found, files, .. } => {
+                freshness = self.copies.newest_of(files);
+                (found, None)
+            }
+            _ => return Ok(None),
+        };
+        self.check_listing(attempt, keys, &freshness, shard_of)?;
+        Ok(file.map(|file| (file, freshness)))
+    }
+
+    /// What a recovery could get from the servers that have `answered`. If a shard's group has no
+    /// such server, any copy is from an earlier owner, so the file must be `partial` in that shard.
+    fn recoverable(
+        &self,
+        attempt: &ClusterAttempt,
+        answered: &[NodeId],
+        partial: &BTreeSet<u32>,
+    ) -> Result<Freshness, String> {
+        let mut survivors = attempt.complete_until.clone();
+        survivors.retain(|server, _| answered.contains(server));
+        let mut freshness = Freshness::default();
+        for (shard, arrived, until) in self.copies.reachable(&self.plan, attempt.began, &survivors)
+        {
+            match until {
+                Some(until) if until > arrived => freshness.require([shard].into_iter(), until),
+                None if !partial.contains(&shard) => {
+                    return Err(format!(
+                        "it counts shard {shard} as complete, although no server of its group has \
+                         answered"
+                    ));
+                }
+                _ => {}
+            }
+        }
+        Ok(freshness)
+    }
+
     fn check_listing(
         &self,
         attempt: &ClusterAttempt,
         keys: &ClusterListing,
-        [missing, doubtful]: [&BTreeSet<u32>; 2],
+        freshness: &Freshness,
         shard_of: &dyn Fn(&[u8]) -> Option<u32>,
     ) -> Result<(), String> {
         let prefix = match &attempt.procedure {
             ClusterProcedure::Scan { prefix, .. } => prefix,
-            ClusterProcedure::Backup { partial: false } if !missing.is_empty() => {
-                return Err(format!("it lacks {} shards", missing.len()));
-            }
             _ => "",
         };
         let found = BTreeMap::from_iter(keys.iter().cloned());
@@ -290,13 +358,12 @@ impl ClusterOracle {
             return Err("it has a key twice".into());
         }
         for (key, writes) in self.writes.with_prefix(prefix) {
-            let (value, is_left_out) =
-                (found.get(key), shard_of(key).is_some_and(|it| missing.contains(&it)));
-            // A doubtful shard may have any value that the key has had.
-            let is_doubtful = shard_of(key).is_some_and(|it| doubtful.contains(&it));
-            let since = if is_doubtful { Time::ZERO } else { attempt.began };
+            let value = found.get(key);
+            let required = shard_of(key).map_or(attempt.began, |shard| freshness.of(shard));
+            // A partial backup may leave a shard out, but what it has must be current.
+            let is_live = matches!(attempt.procedure, ClusterProcedure::Backup { .. });
+            let since = if is_live && value.is_some() { attempt.began } else { required };
             match value {
-                None if is_left_out => {}
                 _ if may_find(writes, since, value) => {}
                 None => {
                     return Err(format!("it lacks {}, which was acknowledged before", quoted(key)));

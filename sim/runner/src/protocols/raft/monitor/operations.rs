@@ -3,16 +3,17 @@
 use super::RaftMonitor;
 use crate::reports::{ClientReport, OperatorReport, OperatorStep};
 use labrpc::sim::{EventTime, NodeSet, Observed};
-use labrpc::{EntryPayload, Event, NodeId, Role};
+use labrpc::{EntryPayload, Event, Index, NodeId, Role};
 use sim_model::internal::{ClusterResult, MachineChange, Procedure};
 use sim_oracle::internal::OperationFinding;
 use sim_oracle::{Oracles, runner_violation};
 
-fn has_all_committed(oracles: &Oracles, server: NodeId) -> bool {
+/// Whether the disk of a server has this committed entry.
+fn holds(oracles: &Oracles, server: NodeId, index: Index) -> bool {
     let known = oracles.ghost_state_of_server(server);
-    let (log, commit) = (&known.server(server).durable.log, known.commit_index());
-    log.base >= commit
-        || log.get(commit).map(|it| it.hash) == known.committed(commit).map(|it| it.hash)
+    let log = &known.server(server).durable.log;
+    log.base >= index
+        || log.get(index).map(|it| it.hash) == known.committed(index).map(|it| it.hash)
 }
 
 impl RaftMonitor {
@@ -23,7 +24,7 @@ impl RaftMonitor {
     }
 
     pub(super) fn show_shard_event(&mut self, stamp: EventTime, event: &Event) {
-        let judged = self.operations.as_mut().map_or(Ok(()), |it| it.shard_event(event));
+        let judged = self.operations.as_mut().map_or(Ok(()), |it| it.shard_event(stamp.at, event));
         self.blame_operator(stamp, judged);
     }
 
@@ -55,7 +56,7 @@ impl RaftMonitor {
                 let Some(group) = self.ledger.plan.group_of(node) else { return Ok(()) };
                 let known = self.oracles.ghost_state_of_server(node);
                 let committed = known.configuration().voters;
-                oracle.committed(group, committed);
+                oracle.committed(now, group, known.commit_index(), committed);
                 if let Event::Appended { content: EntryPayload::Membership(members), .. } = event
                     && known.memory(node).is_some_and(|memory| memory.role == Role::Leader)
                 {
@@ -81,9 +82,8 @@ impl RaftMonitor {
                 };
                 match step {
                     OperatorStep::Began(Procedure::Cluster(it)) => {
-                        let servers = self.ledger.plan.all_servers().into_iter();
-                        let complete = servers.filter(|it| has_all_committed(&self.oracles, *it));
-                        oracle.began(now, operator, it.clone(), complete.collect())
+                        let holds = |server, index| holds(&self.oracles, server, index);
+                        oracle.began(now, operator, it.clone(), &holds)
                     }
                     OperatorStep::Changes(MachineChange::Stop, server) => {
                         return oracle.stops(*server);
