@@ -26,7 +26,7 @@ const BUGS: &[(&str, FaultKind)] = &[
     ("resend-after-reset", Resets),
     ("ordered-by-wall-clock", Clocks),
     ("dial-proves-health", Pauses),
-    ("sync-timeout-ignored", HungDisks),
+    ("late-write-retried", HungDisks),
     ("no-keep-alive", PowerFailures),
     ("failed-lookup-cached", NameFailures),
     ("address-cached", AddressChanges),

@@ -85,6 +85,7 @@ func syncPath(path string) {
 }
 
 func (l *logFile) append(record string) {
+	began := time.Now()
 	_, err := l.file.WriteString(encode(l.count, record))
 	switch isFull := errors.Is(err, syscall.ENOSPC); {
 	case isFull && hasBug("full-disk-ignored"):
@@ -93,6 +94,11 @@ func (l *logFile) append(record string) {
 		must(err)
 	}
 	must(l.sync())
+	// In the simulator, the disk blocks all goroutines, so a timeout can only be noticed afterwards.
+	if hasBug("late-write-retried") && time.Since(began) > syncTimeout {
+		l.append(record)
+		return
+	}
 	l.count++
 }
 
@@ -103,14 +109,6 @@ func (l *logFile) sync() error {
 		time.AfterFunc(5*time.Millisecond, func() { must(l.file.Sync()) })
 	case hasBug("failed-sync-retried"):
 		for l.file.Sync() != nil {
-		}
-	case hasBug("sync-timeout-ignored"):
-		result := make(chan error, 1)
-		go func() { result <- l.file.Sync() }()
-		select {
-		case err := <-result:
-			return err
-		case <-time.After(syncTimeout):
 		}
 	default:
 		return l.file.Sync()
