@@ -6,7 +6,7 @@ use server::client::Client;
 use server::internal::urgent_disk_problems;
 
 /// Runs a step of a command. If it times out, warns about each disk that is full or has stalled.
-pub async fn with_disk_warnings<T, E: Into<CliError>>(
+pub(super) async fn with_disk_warnings<T, E: Into<CliError>>(
     client: &Client,
     step: impl Future<Output = Result<T, E>>,
 ) -> Result<T, CliError> {

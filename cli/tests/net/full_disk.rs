@@ -307,8 +307,10 @@ fn no_node_leaves_a_ring_that_lacks_room_for_its_keys() {
     let fails = |command: &str| store.sandbox.run_err(&args(&format!("ring {command} --dir d")));
     let (code, error) = fails("leave S4");
     assert!(code == 1 && error.contains("no key has moved"), "{error}");
-    let (code, error) = fails("leave S4 --force --timeout 3s");
-    assert!(code == 3 && error.contains("delete keys, or free up space"), "{error}");
+    let forced = store.sandbox.run(&args("ring leave S4 --force --timeout 3s --dir d"));
+    let error = text(&forced.stderr);
+    assert_eq!(forced.status.code(), Some(3), "{error}");
+    assert!(error.contains("delete keys, or free up space"), "{error}");
     let names_them = |line: &str| line.contains("no space for new data is left on S");
     assert!(error.lines().any(|line| line.starts_with("waiting") && names_them(line)), "{error}");
     store.sandbox.stop(store.up, "-TERM");

@@ -99,8 +99,7 @@ impl CertificateAuthority {
     }
 
     fn read(cluster: u64, files: &TlsFiles) -> Result<CertificateAuthority, String> {
-        let pem =
-            text::read(&ca_key_path(files), TextLimits::SMALL).map_err(|it| it.to_string())?;
+        let pem = text::read(ca_key_path(files), TextLimits::SMALL).map_err(|it| it.to_string())?;
         let key = KeyPair::from_pem(&pem).map_err(|error| error.to_string())?;
         Ok(CertificateAuthority { issuer: Issuer::new(ca_params(cluster), key), cluster })
     }

@@ -95,7 +95,7 @@ impl Doorkeeper<'_> {
         self.judge(node, bytes + write.context.size() + siblings, reserve)
     }
 
-    /// A copy without news takes no space, and its sender may need the confirmation to free its own.
+    /// A copy without news takes no space, and its sender needs the confirmation to free its own.
     fn judge_copy(&self, node: &RingNode, key: &[u8], object: &Object) -> RoomVerdict {
         let bytes =
             key.len() as u64 + object.size() + self.sibling_bytes(node, key, &object.context);

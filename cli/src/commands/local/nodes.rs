@@ -156,7 +156,7 @@ impl LocalNodes {
 
 /// Creates the directory, and prevents a second such `command` in it: both would start and stop the
 /// same nodes.
-pub fn lock_for_up(dir: &Path, command: &str) -> Result<File, CliError> {
+pub fn lock_for_up(dir: &Path, command: &str) -> Result<UpLock, CliError> {
     let failed = |path: &Path, error| {
         CliError::failed(format!("cannot create `{}`: {error}", path.display()))
     };
@@ -171,7 +171,16 @@ pub fn lock_for_up(dir: &Path, command: &str) -> Result<File, CliError> {
     file.set_len(0).map_err(|error| failed(&path, error))?;
     // Only `end_up` needs the process id, so a full disk must not prevent the start.
     _ = file.write_all(format!("{}\n", std::process::id()).as_bytes());
-    Ok(file)
+    Ok(UpLock(file))
+}
+
+/// The lock of [`lock_for_up`]. Its file is empty again when the command ends.
+pub struct UpLock(File);
+
+impl Drop for UpLock {
+    fn drop(&mut self) {
+        _ = self.0.set_len(0);
+    }
 }
 
 /// Ends the `command` that holds the lock of [`lock_for_up`], if any, and waits for that.

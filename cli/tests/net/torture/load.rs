@@ -84,7 +84,7 @@ pub fn client_options() -> ClientOptions {
 /// The cluster under test.
 pub enum ClusterBackend {
     /// Through the public client.
-    Native(client::Client),
+    Native(Box<client::Client>),
     Http(HttpClient),
     Grpc(GrpcClient),
     Text(TextClient),
@@ -97,7 +97,7 @@ impl ClusterBackend {
     ) -> Result<ClusterBackend, ClientError> {
         client::Client::connect(endpoints, ClientOptions { timeout, ..client_options() })
             .await
-            .map(ClusterBackend::Native)
+            .map(|client| ClusterBackend::Native(Box::new(client)))
     }
 
     /// A client that tries the nodes in a random order.
