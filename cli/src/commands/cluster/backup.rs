@@ -75,7 +75,7 @@ pub struct RestoreArgs {
     #[arg(long, value_name = "FILE")]
     rest_from: Option<PathBuf>,
     /// The file to take a shard from if its copies cannot be compared, because release 0.1.3 or
-    /// earlier wrote one of the files [default: `file`, unless that copy comes from a recovery]
+    /// earlier wrote one of the files [default: `file`, unless that file records a doubt]
     #[arg(long, value_name = "WHICH", requires = "rest_from")]
     prefer: Option<Preference>,
     #[command(flatten)]

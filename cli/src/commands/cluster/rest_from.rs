@@ -71,7 +71,7 @@ impl RestFrom {
             (&self.choice.first, first, "its copy is at least as new as the other"),
             (&self.choice.missing, rest, "it has the only copy"),
             (&self.choice.newer, rest, "its copy is newer"),
-            (&self.choice.unknown, preferred, "it is unknown which copy is newer"),
+            (&self.choice.unknown, preferred, "it is unknown which copy is newer (see --prefer)"),
         ] {
             let Some(named) = some_shards(shards, total.shards) else { continue };
             let taken = restore_shards(client, input.path(), (shards, total.shards)).await?;
