@@ -51,6 +51,7 @@ mod bug_macros;
 mod bugs;
 mod compat;
 pub mod engine;
+mod gauge;
 /// For the packages of shardlab. These items may change in any release.
 #[doc(hidden)]
 pub mod internal {

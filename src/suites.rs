@@ -50,15 +50,15 @@ pub(crate) mod operated {
 
     use sim_scenarios::Suite;
     use sim_scenarios::internal::{
-        CLUSTER_OPERATIONS, KV_DISKS, KV_REPLICAS, RING_DISKS, RING_OPERATIONS, RING_REPLICAS,
-        SHARD_DISKS,
+        CLUSTER_OPERATIONS, KV_DISKS, KV_MIXED, KV_REPLICAS, RING_DISKS, RING_OPERATIONS,
+        RING_REPLICAS, SHARD_DISKS, SHARD_MIXED,
     };
 
     /// [`all`](super::all), with the scenarios that have operators.
     pub fn suites_with_operators() -> [Suite; 5] {
         let [raft, mut kvraft, shardmaster, mut shardkv, mut ring] = super::all();
-        kvraft.scenarios.extend(KV_DISKS.iter().chain(KV_REPLICAS));
-        shardkv.scenarios.extend(CLUSTER_OPERATIONS.iter().chain(SHARD_DISKS));
+        kvraft.scenarios.extend(KV_DISKS.iter().chain(KV_REPLICAS).chain(KV_MIXED));
+        shardkv.scenarios.extend(CLUSTER_OPERATIONS.iter().chain(SHARD_DISKS).chain(SHARD_MIXED));
         ring.scenarios.extend(RING_DISKS.iter().chain(RING_REPLICAS));
         ring.scenarios.extend(RING_OPERATIONS);
         [raft, kvraft, shardmaster, shardkv, ring]

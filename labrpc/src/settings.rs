@@ -3,7 +3,7 @@
 //! The code that obeys a setting reads it through its constant, so a misspelt name does not
 //! compile.
 
-use crate::Tuning;
+use crate::{Env, Rng, Tuning};
 use std::ops::RangeInclusive;
 
 /// A number that a plan can set by name.
@@ -31,6 +31,17 @@ impl Setting {
     #[inline]
     pub fn limit<T: TryFrom<u64> + Ord + Copy>(&self, tuning: &Tuning, usual: T) -> T {
         tuning.limit(self.name, usual)
+    }
+
+    /// Whether to take a decision that is legal but rare. The value is its chance, in parts per
+    /// million. Without a value, as on real nodes, the answer is always no.
+    #[doc(hidden)]
+    #[inline]
+    pub fn happens(&self, env: &Env) -> bool {
+        self.get(&env.tuning()).is_some_and(|ppm| {
+            let occasion = env.now().nanos().wrapping_add(env.next_id_in_boot());
+            Rng::new(occasion, self.name).chance(ppm as u32)
+        })
     }
 }
 
@@ -121,6 +132,30 @@ settings! {
         "deletions of frozen shards in flight to one group";
     SHARD_SEARCH_BYTES = "shard_search_bytes", 1..=4 << 20,
         "bytes that a request for a piece may pass over";
+    TRANSFER_LOG_BYTES = "transfer_log_bytes", 1..=1 << 30,
+        "bytes of entries that a leader keeps in memory for a follower; the rest goes to its disk";
+    ARCHIVE_SEGMENT_ENTRIES = "archive_segment_entries", 1..=1 << 13,
+        "entries in one of the files that a leader keeps for a follower";
+    LOG_PAGE_BYTES = "log_page_bytes", 1..=256 << 10,
+        "bytes of entries that a recovery reads from a server at once";
+    HEAD_SUM_MASK = "head_sum_mask", 0..=u32::MAX as u64,
+        "the bits of the rolling checksum by which the disk engine recognizes unchanged metadata";
+    SCAN_SHARE_KEYS = "scan_share_keys", 1..=16,
+        "the fewest keys that a scan asks of each shard";
+    QUERIES_PER_REPLICA = "queries_per_replica", 1..=1_000,
+        "reads after which a clerk chooses another replica";
+    NEEDLESS_REFUSALS = "needless_refusals", 0..=1_000_000,
+        "share of the requests that a server refuses as if it were busy, in ppm";
+    EARLY_CHECKPOINTS = "early_checkpoints", 0..=1_000_000,
+        "share of the entries after which a server takes a checkpoint that is not due, in ppm";
+    DUPLICATE_BACKGROUND_COMMANDS = "duplicate_background_commands", 0..=1_000_000,
+        "share of the ticks and steps of shard moves that a leader proposes twice, in ppm";
+    RESTARTED_MIGRATIONS = "restarted_migrations", 0..=1_000_000,
+        "share of the steps of shard moves after which a leader forgets its other work, in ppm";
+    EXPIRED_EXPORTS = "expired_exports", 0..=1_000_000,
+        "share of the first requests for a checkpoint that find its export expired, in ppm";
+    FORGOTTEN_LEADERS = "forgotten_leaders", 0..=1_000_000,
+        "share of the requests that a clerk first sends to the wrong server, in ppm";
     RING_INPUTS = "ring_inputs", 1..=64,
         "messages, and requests, that a node of a ring takes at once";
     RING_LISTED_KEYS = "ring_listed_keys", 0..=16,
@@ -169,6 +204,8 @@ settings! {
         "1: a torn write keeps less than 48 bytes, and so ends within a header";
     STEADY_CLIENT = "steady_client", 1..=64,
         "each operation of this client must succeed";
+    STRICT_CHECKS = "strict_checks", 0..=1,
+        "1: the run has the strict ending, and checks the bounds of queues and the rule for reads";
     EXPECT_REST = "expect_rest", 0..=1,
         "1: after the final phase, each server must empty its queues and keep one file of each kind";
     REPAIR_NEEDS_DAMAGE = "repair_needs_damage", 0..=1,

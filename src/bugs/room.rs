@@ -22,6 +22,27 @@ named_bugs! {
         difficulty: (Medium, because "not even a small command may fit"),
         rule: "this program: a full store serves reads and deletes",
     }
+    /// A follower with a full disk refuses even the no-op of a new leader.
+    FULL_FOLLOWER_REFUSES_NOOP = "full-follower-refuses-noop" {
+        suite: "kvraft",
+        layer: Persistence,
+        difficulty: (Medium, because "the leader must change while a majority of the disks is full"),
+        rule: "this program: a full store serves reads",
+    }
+    /// A leader with a full disk hands over to a server that had free space some time ago.
+    HANDOVER_TRUSTS_OLD_REPORTS = "handover-trusts-old-reports" {
+        suite: "kvraft",
+        layer: Persistence,
+        difficulty: (Medium, because "several disks must fill at the same time"),
+        rule: "this program: a leader hands over only to a server that can write",
+    }
+    /// A server that has refused entries reports a full disk until it receives further entries.
+    FULL_DISK_REMEMBERED = "full-disk-remembered" {
+        suite: "kvraft",
+        layer: Persistence,
+        difficulty: (Medium, because "the followers must regain space while their leader does not"),
+        rule: "this program: a majority with working disks serves reads and writes",
+    }
     /// A ring node writes the records that it has accepted, even if their space has been taken.
     LOG_WRITE_IGNORES_FREE_SPACE = "log-write-ignores-free-space" {
         suite: "ring",

@@ -1,6 +1,13 @@
 //! Bugs that need a message that arrives after the event that makes it stale.
 
 named_bugs! {
+    /// A leader confirms a read with the replies to heartbeats that it sent before the read began.
+    EARLIER_ROUND_CONFIRMS = "earlier-round-confirms" {
+        suite: "raft",
+        layer: Replication,
+        difficulty: (Easy, because "nearly every read breaks the rule, although few are stale"),
+        rule: "thesis 6.4, step 3: the leader issues a new round of heartbeats",
+    }
     /// A follower numbers its requests for a read index from the start in each boot. So it accepts
     /// a reply to a request from before its restart.
     READ_NUMBERS_RESTART = "read-numbers-restart" {

@@ -1,6 +1,13 @@
-//! Bugs that need a failed sync whose data stays readable.
+//! Bugs that need a sync that hangs, or one that fails while its data stays readable.
 
 named_bugs! {
+    /// A leader whose disk hangs keeps its leadership, although it can apply no further entry.
+    HUNG_LEADER_STAYS = "hung-leader-stays" {
+        suite: "kvraft",
+        layer: Persistence,
+        difficulty: (Medium, because "the disk must hang for longer than any timeout"),
+        rule: "this program: a majority with working disks serves reads and writes",
+    }
     /// A starting server syncs its log, and takes all that it has read for durable. But after a
     /// failed sync, the last records are only in the cache.
     CACHED_LOG_TRUSTED = "cached-log-trusted" {

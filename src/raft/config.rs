@@ -48,6 +48,7 @@ pub struct Config {
     pub pre_vote: bool,
     /// Whether a leader steps down if no majority has replied within the shortest election timeout
     /// (thesis 6.2), and whether servers that hear from a leader ignore candidates (thesis 4.2.3).
+    /// With this setting, a leader also hands over if its disk falls behind those of a majority.
     pub check_quorum: bool,
     /// Whether a candidate repeats its request for votes to the servers that have not replied, at
     /// the interval `heartbeat`.
@@ -130,6 +131,8 @@ impl Config {
             max_bytes: settings::APPEND_BYTES.limit(tuning, self.max_bytes),
             max_backlog_bytes: settings::BACKLOG_BYTES.limit(tuning, self.max_backlog_bytes),
             snapshot_patience: settings::SNAPSHOT_PATIENCE.limit(tuning, self.snapshot_patience),
+            transfer_log_bytes: (self.transfer_log_bytes)
+                .map(|usual| settings::TRANSFER_LOG_BYTES.limit(tuning, usual)),
             ..self
         }
     }

@@ -15,6 +15,7 @@ use super::catch_up::errand::Errand;
 use super::catch_up::link::Link;
 use super::config::Config;
 use super::extensions::membership::MembershipChange;
+use super::extensions::slow_disk::DiskCheck;
 use super::log::Log;
 use super::message::Message;
 use super::quorum::Quorum;
@@ -25,7 +26,7 @@ use super::types::{
 };
 use super::writes::Writes;
 use bytes::Bytes;
-use labrpc::{EntryPayload, Event, NodeId, Rng, Time, Tuning};
+use labrpc::{EntryPayload, Event, NodeId, Rng, Time, Tuning, settings};
 use std::collections::{BTreeMap, VecDeque};
 
 /// Something that happened to a server.
@@ -142,6 +143,9 @@ pub struct Raft {
     pub(super) links: BTreeMap<NodeId, Link>,
     pub(super) archive: VecDeque<Segment>,
 
+    // Extension: slow_disk.
+    pub(super) disk_check: DiskCheck,
+
     // The work for the driver.
     pub(super) outbox: Outbox,
     pub(super) writes: Writes,
@@ -175,6 +179,7 @@ impl Raft {
             leader: LeaderState::new(),
             links: BTreeMap::new(),
             archive: VecDeque::new(),
+            disk_check: DiskCheck::default(),
             errands: Vec::new(),
             has_errand_runner: false,
             outbox: Outbox::new(hard_state),
@@ -288,7 +293,8 @@ impl Raft {
         if !log.contains(prev) {
             return Vec::new();
         }
-        log.slice(prev.index.next(), self.config.max_entries, BYTES)
+        let bytes = settings::LOG_PAGE_BYTES.limit(&self.tuning, BYTES);
+        log.slice(prev.index.next(), self.config.max_entries, bytes)
     }
 
     /// The state that observers see.
@@ -469,6 +475,7 @@ impl Raft {
             self.check_quorum();
         }
         if self.volatile.role == Role::Leader && self.now >= self.leader.heartbeat_deadline {
+            self.hand_over_if_disk_lags(); // Extension: slow_disk.
             self.broadcast_heartbeat();
         }
     }

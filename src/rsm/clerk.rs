@@ -16,7 +16,7 @@ use super::sessions::SessionId;
 use crate::compat::out_of_space::decode_response;
 use crate::pacing::{LARGE_MESSAGE, await_reply};
 use bytes::Bytes;
-use labrpc::{Env, Event, Index, NodeId, Time};
+use labrpc::{Env, Event, Index, NodeId, Time, settings};
 use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,6 +26,9 @@ pub use crate::compat::api::items::rsm_clerk::*;
 
 /// The longest back-off, as a multiple of the first.
 pub const MAX_BACKOFF_FACTOR: u32 = 8;
+
+/// After a server has been busy for this long, a clerk asks another one who leads.
+const BUSY_PATIENCE: Duration = Duration::from_millis(500);
 
 /// After this many queries to replicas, a clerk chooses a new replica. So a server that was down
 /// gets its share of the load again.
@@ -324,6 +327,9 @@ impl<M: StateMachine> ServiceClerk<M> {
         deadline: Time,
         end: Time,
     ) -> Result<FinalResponse<M>, Failure> {
+        if settings::FORGOTTEN_LEADERS.happens(&self.env) {
+            self.select_server(None);
+        }
         if !matches!(request, Request::ReplicaQuery { .. }) {
             return self.send(request, deadline, end).await;
         }
@@ -341,7 +347,8 @@ impl<M: StateMachine> ServiceClerk<M> {
     /// [`QUERIES_PER_REPLICA`] queries, the clerk derives the replica from a unique number instead,
     /// so that many clerks spread over all servers.
     fn select_replica(&mut self) {
-        if self.replica_queries.is_multiple_of(QUERIES_PER_REPLICA) {
+        let period = settings::QUERIES_PER_REPLICA.limit(&self.env.tuning(), QUERIES_PER_REPLICA);
+        if self.replica_queries.is_multiple_of(period) {
             let number = u64::from(self.env.id().0) + self.env.next_id_in_boot();
             self.leader = (number % self.servers.len() as u64) as usize;
         } else {
@@ -374,6 +381,7 @@ impl<M: StateMachine> ServiceClerk<M> {
         // The servers that gave no valid response in this round. Other servers may still name one
         // of them as the leader, and a removed server may do so for a long time.
         let mut silent_servers = Vec::new();
+        let mut busy_since = None;
         loop {
             let now = self.env.now();
             if now >= deadline {
@@ -393,13 +401,18 @@ impl<M: StateMachine> ServiceClerk<M> {
                 let reply = await_reply(&self.env, &mut call, server, end).await;
                 reply.and_then(|bytes| decode_response(&bytes, size))
             };
+            busy_since = busy_since.filter(|_| matches!(response, Some(Response::Busy)));
             let hint = match response {
                 Some(Response::NotLeader(hint) | Response::Unknown(hint)) => {
                     hint.filter(|leader| !silent_servers.contains(leader))
                 }
                 Some(Response::Busy) => {
                     self.env.sleep(self.config.backoff).await;
-                    Some(server)
+                    // A leader that is cut off stays busy, while the others elect a new one.
+                    let since = busy_since.take().unwrap_or(now);
+                    let stays = self.env.now().since(since) < BUSY_PATIENCE;
+                    busy_since = stays.then_some(since);
+                    stays.then_some(server)
                 }
                 // No response, or an invalid one.
                 None | Some(Response::Malformed) => {

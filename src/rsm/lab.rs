@@ -349,6 +349,6 @@ impl RaftPeer for ServicePeer {
     }
 
     fn queue_lengths(&self) -> Vec<(&'static str, usize)> {
-        labrpc::lock(self.0.queue_lengths()).clone().into_iter().collect()
+        self.0.watch_queues()
     }
 }

@@ -42,6 +42,11 @@ impl<T> PendingReplies<T> {
         self.waiting.len()
     }
 
+    pub(super) fn check_gauge(&self) {
+        let most = self.waiting.values().map(Vec::len).max().unwrap_or(0);
+        crate::gauge::check("retries of one operation", most as u64, self.max_requests as u64);
+    }
+
     /// Adds a request. Returns true if it is the first for this operation.
     pub fn add(&mut self, key: OperationKey, request: T) -> bool {
         let requests = self.waiting.entry(key).or_default();

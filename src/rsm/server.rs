@@ -41,11 +41,12 @@ use super::replica::{LogCommand, Replica, UnknownOperation};
 use super::sessions::ApplyOutcome;
 use super::storage::Storage;
 use crate::engine::EngineError;
+use crate::gauge;
 use crate::raft::{
     self, Delivery, Entry, EntryId, Index, Node, Payload, ProposeError, ReplyFuture, Term,
 };
 use bytes::Bytes;
-use labrpc::Env;
+use labrpc::{Env, settings};
 use std::collections::{BTreeMap, VecDeque};
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
@@ -105,7 +106,8 @@ impl Server {
         let diverted = Diverted::default();
         let driver: Driver<M> = Driver {
             diverted: diverted.clone(),
-            next_showing: queues::first_showing(&env),
+            checks_gauges: gauge::are_checked(&env.tuning()),
+            next_showing: None,
             env: env.clone(),
             node: node.clone(),
             config,
@@ -197,6 +199,7 @@ struct Driver<M: StateMachine> {
     reconciler: Option<Box<dyn Reconciler<M>>>,
     reconciling: Reconciling,
     diverted: Diverted,
+    checks_gauges: bool,
     /// Only in a simulation that checks the queues.
     next_showing: Option<labrpc::Sleep>,
 }
@@ -238,9 +241,10 @@ impl<M: StateMachine> Driver<M> {
                 return Poll::Ready(error.into());
             }
             if !progress {
-                if self.next_showing.is_some() {
-                    self.show_queues(context);
+                if self.checks_gauges {
+                    self.check_gauges();
                 }
+                self.show_queues(context);
                 return Poll::Pending;
             }
         }
@@ -261,6 +265,8 @@ impl<M: StateMachine> Driver<M> {
                 continue;
             }
             match labgob::decode(&request.body) {
+                Ok(Request::Export { index, offset }) => self.export(request, index, offset),
+                Ok(_) if settings::NEEDLESS_REFUSALS.happens(&self.env) => self.turn_away(&request),
                 Ok(Request::Register { .. }) if M::MANAGES_SESSIONS => {
                     self.respond(&request, Response::Malformed)
                 }
@@ -309,7 +315,6 @@ impl<M: StateMachine> Driver<M> {
                 Ok(Request::ReplicaQuery { query, consistency }) => {
                     self.accept_replica_query(request, query, consistency);
                 }
-                Ok(Request::Export { index, offset }) => self.export(request, index, offset),
                 Ok(Request::Barrier) => {
                     self.propose(LogCommand::ReadBarrier, Waiter::Barrier(request));
                 }
@@ -447,6 +452,7 @@ impl<M: StateMachine> Driver<M> {
         }
         self.reply_up_to(id.index, |term| term == id.term, &outcome);
         self.checkpoints.count(id, &payload, self.replica.row_bytes() - read_before);
+        self.checkpoints.is_requested |= settings::EARLY_CHECKPOINTS.happens(&self.env);
         self.checkpoint_if_due();
         Ok(())
     }

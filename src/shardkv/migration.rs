@@ -500,6 +500,9 @@ impl Reconciler<ShardKv> for Migration {
         if in_log == 0 && self.stages.values().any(|stage| matches!(stage, Stage::InLog)) {
             self.on_log_drained(machine);
             self.aligned = None;
+            if settings::RESTARTED_MIGRATIONS.happens(&self.env) {
+                self.stop();
+            }
         }
         self.align_tasks(machine);
         while let Poll::Ready(Some(result)) = self.running.poll_next_unpin(context) {

@@ -132,6 +132,16 @@ const SECONDARY_CHECKS: &[SecondaryCheck] = &[
         reason: "the bugs of full disks have no scenario; the swarms of disks detect them",
     },
     SecondaryCheck {
+        check: "service",
+        detects: None,
+        reason: "`hung-leader-stays` has no scenario; the strict ending of the swarms detects it",
+    },
+    SecondaryCheck {
+        check: "read-confirmed",
+        detects: None,
+        reason: "`earlier-round-confirms` has no scenario; the swarms of Raft detect it",
+    },
+    SecondaryCheck {
         check: "leftovers",
         detects: None,
         reason: "`expired-tickets-stay` has no scenario; the swarms of replicas detect it",

@@ -21,6 +21,7 @@ pub mod internal {
 }
 
 use builder::PlanBuilder;
+use labrpc::settings::STRICT_CHECKS;
 use sim_model::checks::CheckInfo;
 use sim_model::internal::RunSpec;
 use sim_model::plan::Plan;
@@ -308,6 +309,9 @@ impl Suite {
             faults::lose_disk(&builder, &mut plan);
             faults::truncate_logs(&builder, &mut plan);
             faults::damage_logs(&builder, &mut plan);
+        }
+        if scenario.origin == Origin::Swarm && builder.supports(STRICT_CHECKS.name) {
+            plan.set(STRICT_CHECKS.name, 1);
         }
         // Membership changes ask for one of both knobs. A lease serves instead, and no check
         // demands pre-votes.

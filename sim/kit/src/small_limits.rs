@@ -45,6 +45,23 @@ const OF_RINGS: LimitRanges = &[
     (settings::RING_OFFERED_KEYS.name, 1, 4),
 ];
 
+/// Limits that real nodes seldom reach, hashes that seldom collide, and the chances of decisions
+/// that are legal at any time.
+const RARE_DECISIONS: LimitRanges = &[
+    (settings::TRANSFER_LOG_BYTES.name, 32, 500),
+    (settings::ARCHIVE_SEGMENT_ENTRIES.name, 1, 8),
+    (settings::LOG_PAGE_BYTES.name, 1, 500),
+    (settings::HEAD_SUM_MASK.name, 1, 127),
+    (settings::SCAN_SHARE_KEYS.name, 1, 2),
+    (settings::QUERIES_PER_REPLICA.name, 1, 4),
+    (settings::NEEDLESS_REFUSALS.name, 10_000, 100_000),
+    (settings::EARLY_CHECKPOINTS.name, 10_000, 200_000),
+    (settings::DUPLICATE_BACKGROUND_COMMANDS.name, 100_000, 1_000_000),
+    (settings::RESTARTED_MIGRATIONS.name, 20_000, 200_000),
+    (settings::EXPIRED_EXPORTS.name, 20_000, 200_000),
+    (settings::FORGOTTEN_LEADERS.name, 20_000, 300_000),
+];
+
 /// The seeds before this one keep the limits of real nodes.
 const FIRST_SEED: u64 = 7;
 
@@ -85,6 +102,16 @@ pub fn lower(builder: &mut PlanBuilder, plan: &mut Plan) {
     }
     if builder.abilities.engines && builder.supports(settings::STALE_SNAPSHOT_BYTES.name) {
         builder.spec.set(settings::STALE_SNAPSHOT_BYTES.name, size_between(&mut rng, 64, 4_000));
+    }
+}
+
+/// Makes about half of the rare decisions frequent, each independently of the others.
+pub fn make_rare_decisions_frequent(builder: &mut PlanBuilder) {
+    for &(name, least, most) in RARE_DECISIONS {
+        let mut rng = builder.separate_rng(name);
+        if rng.chance(500_000) && builder.supports(name) {
+            builder.spec.set(name, size_between(&mut rng, least, most));
+        }
     }
 }
 

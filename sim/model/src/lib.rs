@@ -33,8 +33,8 @@ pub mod internal {
     pub use crate::system::code::{CodeAct, CodeEvent, CodeObserver, CodeRemark};
     pub use crate::system::logged_call::LoggedCall;
     pub use crate::system::operated_cluster::{
-        ClusterCall, ClusterFiles, ClusterListing, ClusterResult, ClusterStep, OperatedCluster,
-        WATCH_BOUND, WATCH_PROGRESS, WatcherStep,
+        BackupKey, ClusterCall, ClusterFiles, ClusterListing, ClusterResult, ClusterStep,
+        OperatedCluster, WATCH_BOUND, WATCH_PROGRESS, WatcherStep,
     };
     pub use crate::system::operated_ring::{
         CopyRequest, OperatedRing, RingCall, RingClaim, RingInspector, RingListing, RingResult,

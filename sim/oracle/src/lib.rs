@@ -35,6 +35,7 @@ pub use store::expiry::ExpiringKey;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::catalog::operation_checks::OPERATION_CHECKS;
+    pub use crate::groups::backups::ProcedureStart;
     pub use crate::ring::facts::{RingFact, RingSnapshots};
     pub use crate::ring::losses::LossKind;
     pub use crate::ring::waivers::waiver_scopes;

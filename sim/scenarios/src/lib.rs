@@ -34,5 +34,6 @@ pub mod internal {
     pub use crate::replicas::{OF_KV as KV_REPLICAS, OF_RING as RING_REPLICAS};
     pub use crate::ring::operations::SCENARIOS as RING_OPERATIONS;
     pub use crate::shard::operations::SCENARIOS as CLUSTER_OPERATIONS;
+    pub use crate::swarm::mixed::{OF_KV as KV_MIXED, OF_SHARDS as SHARD_MIXED};
     pub use sim_kit::internal::{Episode, FaultDraw, FaultKind, FaultProfile, SystemShape};
 }

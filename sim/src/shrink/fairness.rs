@@ -7,7 +7,7 @@ use crate::plan::{Action, OnTimeout, Plan, Step};
 /// if its network partition never heals. A correct system passes all other checks, unless the plan
 /// breaks an assumption of the system. Leases, for example, need clocks that do not jump, and every
 /// system needs its durable data: see [`loses_data`].
-const LIVENESS_CHECKS: [&str; 15] = [
+const LIVENESS_CHECKS: [&str; 16] = [
     "agreement",
     "availability",
     "convergence",
@@ -19,6 +19,7 @@ const LIVENESS_CHECKS: [&str; 15] = [
     "replica-convergence",
     "resources",
     "room-kept",
+    "service",
     "shard-storage",
     "watch-timely",
     "budget-exceeded",

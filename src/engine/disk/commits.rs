@@ -195,7 +195,9 @@ impl Committer {
         write_rows(&mut writer, &mut manifest, batch)?;
         if let Some(new) = &batch.head {
             let size = settings::HEAD_PIECE_BYTES.limit(&self.tuning, HEAD_PIECE);
-            let pieces = head::write(&mut writer.out, (&self.head, &manifest.head), new, size)?;
+            let mask = settings::HEAD_SUM_MASK.limit(&self.tuning, u32::MAX);
+            let pieces =
+                head::write(&mut writer.out, (&self.head, &manifest.head), new, size, mask)?;
             manifest.head = if bug!(self.tuning, limits::OLD_HEAD_PIECES_STAY)
                 && new.len() + size < self.head.len()
             {

@@ -45,8 +45,8 @@ impl RollingSum {
     }
 
     #[inline]
-    fn value(self) -> u32 {
-        self.1 ^ self.0 << 20
+    fn value(self, mask: u32) -> u32 {
+        (self.1 ^ self.0 << 20) & mask
     }
 }
 
@@ -58,17 +58,22 @@ struct OldPieces<'a> {
     /// The number of a piece, by the low bits of its sum.
     by_sum: Vec<u32>,
     size: usize,
+    sum_mask: u32,
 }
 
 impl<'a> OldPieces<'a> {
-    fn new((mut head, pieces): (&'a [u8], &'a [HeadPiece]), size: usize) -> OldPieces<'a> {
+    fn new(
+        (mut head, pieces): (&'a [u8], &'a [HeadPiece]),
+        size: usize,
+        sum_mask: u32,
+    ) -> OldPieces<'a> {
         let content = |piece: &HeadPiece| head.split_off(..size_at(&piece.place)).or(Some(&[]));
         let slots = (32 * pieces.len()).next_power_of_two();
         let mut by_sum = vec![u32::MAX; slots];
         for (nth, piece) in pieces.iter().enumerate().rev() {
             by_sum[piece.sum as usize % slots] = nth as u32;
         }
-        OldPieces { pieces, unused: pieces.iter().map(content).collect(), by_sum, size }
+        OldPieces { pieces, unused: pieces.iter().map(content).collect(), by_sum, size, sum_mask }
     }
 
     /// Takes a piece if it is whole, and these bytes begin with it.
@@ -85,9 +90,10 @@ impl<'a> OldPieces<'a> {
         let (first, rest) = bytes.split_at_checked(size)?;
         let mut rolling = RollingSum::of(first);
         for (at, (leaving, entering)) in first.iter().zip(rest).enumerate() {
-            let slot = rolling.value() as usize & mask;
+            let sum = rolling.value(self.sum_mask);
+            let slot = sum as usize & mask;
             let nth = self.by_sum[slot] as usize;
-            if self.pieces.get(nth).is_some_and(|piece| piece.sum == rolling.value()) {
+            if self.pieces.get(nth).is_some_and(|piece| piece.sum == sum) {
                 // One comparison for each piece bounds the time, whatever the content.
                 self.by_sum[slot] = u32::MAX;
                 if self.take(nth, &bytes[at..]) {
@@ -127,14 +133,15 @@ pub fn write(
     old: (&[u8], &[HeadPiece]),
     mut head: &[u8],
     size: usize,
+    sum_mask: u32,
 ) -> Result<Vec<HeadPiece>, DiskError> {
-    let mut old = OldPieces::new(old, size);
+    let mut old = OldPieces::new(old, size, sum_mask);
     let mut pieces = Vec::new();
     let mut expected = 0;
     while !head.is_empty() {
         let (at, run) = old.find_run(head, expected).unwrap_or((head.len(), 0..0));
         for new in head[..at].chunks(size) {
-            let sum = RollingSum::of(new).value();
+            let sum = RollingSum::of(new).value(sum_mask);
             pieces.push(HeadPiece { place: out.append(new)?.into(), sum });
         }
         head = &head[at + run.len() * size..];

@@ -20,9 +20,11 @@ use crate::shardmaster::{ConfigNum, GroupId, ShardId, shard_of};
 use access::{LabCluster, role_of};
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use kvapi::{MAX_KEY, MAX_VALUE};
 use labrpc::{NodeId, lock};
 use sim_model::internal::{
-    ClusterCall, ClusterListing, ClusterProcedure, ClusterResult, OperatedCluster, ProcedureFailure,
+    BackupKey, ClusterCall, ClusterListing, ClusterProcedure, ClusterResult, OperatedCluster,
+    ProcedureFailure,
 };
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -82,7 +84,7 @@ impl LabCluster {
             ClusterProcedure::Restore => return self.restore().await,
             ClusterProcedure::Scan { prefix, page } => {
                 let keys = self.scan(prefix, page.into()).await?;
-                return Ok(ClusterResult::Listed { keys, missing: Default::default(), file: None });
+                return Ok(ClusterResult::Listed(keys));
             }
             ClusterProcedure::Watch { prefix, watchers, lasting } => {
                 self.watch(&prefix, watchers, lasting.0).await
@@ -117,10 +119,10 @@ impl LabCluster {
         let mut file = MemoryBackup(Vec::new());
         let saved = ClusterProcedures(self).back_up(&mut file, self.0.timeout, partial).await;
         let saved = saved.map_err(|error| ProcedureError::Unfinished(error.to_string()))?;
-        Ok(ClusterResult::Listed {
-            keys: listing(&file.0),
+        Ok(ClusterResult::Saved {
+            keys: with_all_fields(&file.0),
             missing: numbers(saved.missing()),
-            file: Some(self.keep(&file, &saved)),
+            file: self.keep(&file, &saved),
         })
     }
 
@@ -173,19 +175,26 @@ impl LabCluster {
             chosen.ok_or_else(|| ProcedureError::Refused("there is no backup".into()))?;
         let prefix = format!("{RESTORED}{}/", files[0] + 1);
         keys.retain(|saved| {
-            saved.ttl_millis.is_none() && !saved.key.starts_with(RESTORED.as_bytes())
+            prefix.len() + saved.key.len() <= MAX_KEY && !saved.key.starts_with(RESTORED.as_bytes())
         });
-        let mut saved = listing(&keys);
+        let saved = with_all_fields(&keys);
         keys.iter_mut().for_each(|it| it.key = [prefix.as_bytes(), &it.key].concat().into());
         let mut keys = keys.into_iter().peekable();
         let parts = std::iter::from_fn(|| {
-            keys.peek().is_some().then(|| Ok(keys.by_ref().take(PART_KEYS).collect()))
+            let mut part = vec![keys.next()?];
+            let is_small = |saved: &SavedKey| saved.size() <= MAX_VALUE / PART_KEYS;
+            while part.len() < PART_KEYS
+                && part.iter().all(is_small)
+                && let Some(next) = keys.next_if(is_small)
+            {
+                part.push(next);
+            }
+            Some(Ok(part))
         });
         ClusterProcedures(self).restore(parts, ProcedureError::from).await?;
-        saved.sort();
         let found = self.scan(prefix.clone(), u64::MAX).await?.into_iter();
         let found = found.map(|(key, value)| (key.slice(prefix.len()..), value)).collect();
-        Ok(ClusterResult::Restored { saved, found, files })
+        Ok(ClusterResult::Restored { saved, found, files, prefix })
     }
 
     async fn scan(&self, prefix: String, page: u64) -> Result<ClusterListing, ClusterError> {
@@ -208,6 +217,16 @@ fn numbers(shards: BTreeSet<ShardId>) -> BTreeSet<u32> {
 
 fn listing(keys: &[SavedKey]) -> ClusterListing {
     keys.iter().map(|saved| (saved.key.clone(), saved.value.clone())).collect()
+}
+
+fn with_all_fields(keys: &[SavedKey]) -> Vec<BackupKey> {
+    let convert = |&SavedKey { ref key, ref value, flags, ttl_millis }| BackupKey {
+        key: key.clone(),
+        value: value.clone(),
+        flags,
+        ttl_millis,
+    };
+    keys.iter().map(convert).collect()
 }
 
 struct MemoryBackup(Vec<SavedKey>);

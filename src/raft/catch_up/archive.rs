@@ -9,7 +9,7 @@ use crate::raft::core::Raft;
 use crate::raft::log::Log;
 use crate::raft::progress::{Mode, Progress};
 use crate::raft::types::{Entry, EntryId, Index, Role};
-use labrpc::NodeId;
+use labrpc::{NodeId, settings};
 
 /// The most entries in a segment. `max_bytes` limits their commands.
 const SEGMENT_ENTRIES: u64 = 8_192;
@@ -95,9 +95,10 @@ impl Raft {
     pub(crate) fn archive_up_to(&mut self, until: Index) {
         let Some(oldest) = self.trim_archive() else { return };
         let mut after = oldest.max(self.persistent.log.last_compacted().index);
+        let most = settings::ARCHIVE_SEGMENT_ENTRIES.limit(&self.tuning, SEGMENT_ENTRIES);
         while after < until {
             let log = &self.persistent.log;
-            let count = SEGMENT_ENTRIES.min(until.0 - after.0) as usize;
+            let count = most.min(until.0 - after.0) as usize;
             let entries = log.slice(after.next(), count, self.config.max_bytes);
             let prev = log.id_at(after).expect("the entry is in memory");
             after = Index(after.0 + entries.len() as u64);

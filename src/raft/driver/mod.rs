@@ -12,8 +12,10 @@
 //! 3. `work.rs`: sending, writing and delivering what the core asks for.
 //! 4. `mailbox.rs`: the queues between the service and the driver.
 //! 5. `errand_runner.rs` and `keepalive.rs`: the I/O that helps a slow follower catch up.
+//! 6. `gauges.rs`: what a simulation checks about memory and queues.
 
 mod errand_runner;
+mod gauges;
 pub(super) mod keepalive;
 pub(super) mod mailbox;
 pub(super) mod node;
@@ -24,12 +26,12 @@ use super::core::{Input, Raft, View};
 use super::message::{InstallSnapshot, Message};
 use super::storage::snapshot_store::{Backlog, SnapshotStore};
 use super::types::{Index, Role};
+use crate::gauge;
 use bytes::Bytes;
 use errand_runner::ErrandRunner;
 use futures::future::BoxFuture;
 use keepalive::Keepalive;
 use labrpc::persister::Persister;
-use labrpc::settings;
 use labrpc::{DiskError, Env, NodeId, Sleep, Time};
 use mailbox::lock;
 use node::{Call, DriverOptions, PendingCalls, Shared};
@@ -132,12 +134,15 @@ impl Driver {
 
     /// Runs the server until its process or its simulated boot ends.
     pub async fn run(mut self: Box<Self>) {
-        let shows_queues = settings::EXPECT_REST.get(&self.raft.tuning).is_some();
+        let checks_gauges = gauge::are_checked(&self.raft.tuning);
         loop {
             let ready = self.raft.ready();
             self.publish_view();
             self.carry_out(ready);
-            if shows_queues {
+            if checks_gauges {
+                self.raft.check_gauges();
+            }
+            if self.shared.shows_queues.load(Ordering::Relaxed) {
                 self.show_queues();
             }
             if let Err(error) = poll_fn(|context| self.poll_inputs(context)).await {
@@ -170,14 +175,6 @@ impl Driver {
         if led_term(&before) != led_term(&view) {
             self.shared.deliveries.wake();
         }
-    }
-
-    #[cold]
-    fn show_queues(&self) {
-        lock(&self.shared.queue_lengths).extend([
-            ("calls of Raft", self.calls.proposals.len() + self.calls.reads.len()),
-            ("chunks", self.reading.len() + self.waiting_chunk.iter().len()),
-        ]);
     }
 
     // --- inputs
@@ -316,10 +313,15 @@ impl Driver {
     #[inline(never)]
     fn receive(&mut self, from: NodeId, body: &[u8]) {
         // Ignore a message that does not decode: its sender runs another version.
-        let Ok(message) = labgob::decode(body) else { return };
+        let Ok(mut message) = labgob::decode(body) else { return };
         Keepalive::observe(&mut self.keepalive, (from, &message), &self.env, self.config.heartbeat);
-        if let Some(term) = self.backlog.lacks_space(&mut *self.snapshots, &message, body.len()) {
-            // As if the network had lost the message, except that no election follows.
+        if let Some(term) = self.backlog.lacks_space(&mut *self.snapshots, &mut message, body.len())
+        {
+            // As if the network had lost the message, except that its term counts (§5.1) and that
+            // no election follows.
+            if term > self.raft.term() {
+                self.raft.become_follower(term, None);
+            }
             if term == self.raft.term() {
                 self.step(Input::LeaderIsAlive { leader: from });
             }

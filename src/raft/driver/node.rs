@@ -19,7 +19,7 @@ use crate::raft::types::{Entry, EntryId, Index, Membership, Role, SnapshotMeta, 
 use bytes::Bytes;
 use futures::channel::oneshot;
 use labrpc::persister::RecoveryError;
-use labrpc::{Env, NodeId, Time};
+use labrpc::{Env, NodeId, Time, settings};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -120,7 +120,9 @@ pub(crate) struct Shared {
     pub refused: AtomicU64,
     /// [`Totals::leader_changes`].
     pub leader_changes: AtomicU64,
-    /// The lengths of the queues of the driver and of the service, if a simulation checks them.
+    /// Whether a simulation checks the queues, so that `queue_lengths` must be kept up to date.
+    pub shows_queues: AtomicBool,
+    /// The lengths of the queues of the driver and of the service.
     pub queue_lengths: Mutex<BTreeMap<&'static str, usize>>,
 }
 
@@ -199,6 +201,7 @@ impl Node {
             first_commit: raft.view().commit,
             refused: AtomicU64::new(0),
             leader_changes: AtomicU64::new(0),
+            shows_queues: AtomicBool::new(settings::EXPECT_REST.get(&raft.tuning).is_some()),
             queue_lengths: Mutex::default(),
         });
         let driver =
@@ -373,8 +376,18 @@ impl Node {
         self.call(Call::Transfer(to));
     }
 
-    pub(crate) fn queue_lengths(&self) -> &Mutex<BTreeMap<&'static str, usize>> {
-        &self.shared.queue_lengths
+    /// Where the service writes the lengths of its queues, if a simulation checks them.
+    pub(crate) fn shown_queues(&self) -> Option<&Mutex<BTreeMap<&'static str, usize>>> {
+        self.shared.shows_queues.load(Ordering::Relaxed).then_some(&self.shared.queue_lengths)
+    }
+
+    /// The lengths that were shown last. The first call makes the server show them from now on.
+    #[cfg(feature = "sim")]
+    pub(crate) fn watch_queues(&self) -> Vec<(&'static str, usize)> {
+        if !self.shared.shows_queues.swap(true, Ordering::Relaxed) {
+            self.shared.deliveries.wake();
+        }
+        lock(&self.shared.queue_lengths).clone().into_iter().collect()
     }
 
     /// Waits for the next entry or snapshot to apply. Only one task may call this function.

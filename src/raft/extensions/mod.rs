@@ -11,6 +11,7 @@
 //! | `reads.rs` | linearizable reads that bypass the log, and leases | thesis 6.4 |
 //! | `stale_reads.rs` | an estimate of how stale a server's state is | |
 //! | `transfer.rs` | leadership transfer | thesis 3.10 |
+//! | `slow_disk.rs` | a leader hands over when its disk falls behind | |
 //! | `membership.rs` | adding and removing one server at a time | thesis 4 |
 //! | `repair.rs` | recovery after a disk loses acknowledged entries | |
 
@@ -19,6 +20,7 @@ pub(super) mod membership;
 mod pre_vote;
 pub(super) mod reads;
 mod repair;
+pub(super) mod slow_disk;
 pub(super) mod snapshot;
 pub(super) mod stale_reads;
 pub(super) mod transfer;

@@ -222,6 +222,7 @@ impl Raft {
 
     /// Whether a majority has answered this round or a later one.
     fn is_answered(&self, round: u64) -> bool {
+        bug!(self.tuning, stale::EARLIER_ROUND_CONFIRMS => let round = round - 1);
         let has_answered = |node: NodeId| {
             let progress = self.leader.progress.get(&node);
             node == self.config.me || progress.is_some_and(|progress| progress.round >= round)

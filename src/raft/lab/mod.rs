@@ -212,6 +212,10 @@ impl RaftPeer for Node {
     fn read(&self) -> BoxFuture<'_, Option<Index>> {
         Box::pin(async move { Node::read(self).await.ok() })
     }
+
+    fn queue_lengths(&self) -> Vec<(&'static str, usize)> {
+        self.watch_queues()
+    }
 }
 
 /// The deliveries of a node in the form that the laboratory's service expects.

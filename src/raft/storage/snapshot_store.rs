@@ -5,10 +5,10 @@
 
 use crate::raft::bugs::bug;
 use crate::raft::config::Config;
-use crate::raft::message::Message;
+use crate::raft::message::{AppendEntries, Message};
 use crate::raft::ready::{ReceivedChunk, SnapshotSource, SnapshotWrite};
 use crate::raft::storage;
-use crate::raft::types::{EntryId, Index, Term};
+use crate::raft::types::{Entry, EntryId, Index, Payload, Term};
 use bytes::Bytes;
 use futures::future::{self, BoxFuture};
 use labrpc::DiskError;
@@ -39,6 +39,13 @@ pub trait SnapshotStore: Send {
     #[doc(hidden)]
     fn takes_entries(&mut self, _bytes: u64, _unwritten: u64) -> bool {
         true
+    }
+
+    /// Like [`SnapshotStore::takes_entries`], for entries without which a new leader cannot answer
+    /// reads. They may take the space that other entries must leave free.
+    #[doc(hidden)]
+    fn takes_opening_entries(&mut self, _bytes: u64, _unwritten: u64) -> bool {
+        false
     }
 
     /// Whether the disk has space for a leader's snapshot up to the end of this chunk.
@@ -93,17 +100,26 @@ pub(crate) struct Backlog(pub u64);
 
 impl Backlog {
     /// The term of a leader's message of this size, if the disk has no space for its content.
+    /// If only the entries up to a new leader's no-op fit, removes the others from the message.
     pub fn lacks_space(
         &mut self,
         store: &mut dyn SnapshotStore,
-        message: &Message,
+        message: &mut Message,
         size: usize,
     ) -> Option<Term> {
         match message {
             Message::AppendEntries(it) if !it.entries.is_empty() => {
-                let is_taken = store.takes_entries(size as u64, self.0);
-                self.0 += if is_taken { size as u64 } else { 0 };
-                (!is_taken).then_some(it.term)
+                let mut bytes = size as u64;
+                if !store.takes_entries(bytes, self.0) {
+                    let count = opening_entries(it);
+                    let cut = it.entries.drain(count..);
+                    bytes -= cut.map(|entry| entry.payload.size() as u64).sum::<u64>().min(bytes);
+                    if count == 0 || !store.takes_opening_entries(bytes, self.0) {
+                        return Some(it.term);
+                    }
+                }
+                self.0 += bytes;
+                None
             }
             Message::InstallSnapshot(it) => {
                 (!store.takes_chunk(it.offset, it.data.len() as u64, it.done)).then_some(it.term)
@@ -111,6 +127,14 @@ impl Backlog {
             _ => None,
         }
     }
+}
+
+/// How many of these entries the leader needs to commit its no-op. 0 if it has committed them.
+fn opening_entries(request: &AppendEntries) -> usize {
+    let is_opening = |it: &&Entry| it.id.term < request.term || it.payload == Payload::Noop;
+    let count = request.entries.iter().take_while(is_opening).count();
+    let last = request.entries[..count].last();
+    if last.is_some_and(|last| last.id.index > request.leader_commit) { count } else { 0 }
 }
 
 /// What must happen around the record with which a snapshot replaces a part of the log (§7).
@@ -201,5 +225,29 @@ impl SnapshotStore for WholeSnapshots {
 
     fn deliver(&mut self, last: EntryId) -> Bytes {
         self.contents.get(&last).expect("the core needs this snapshot").clone()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_command_behind_the_no_op_does_not_keep_it_from_a_full_follower() {
+        let entry =
+            |term, index, payload| Entry { id: EntryId::new(Term(term), Index(index)), payload };
+        let command = || Payload::Command("x".into());
+        let entries =
+            vec![entry(1, 1, command()), entry(2, 2, Payload::Noop), entry(2, 3, command())];
+        let request = |commit| AppendEntries {
+            term: Term(2),
+            prev_log: EntryId::ZERO,
+            leader_commit: Index(commit),
+            round: 0,
+            match_index: Index(0),
+            entries: entries.clone(),
+            match_term: Term(0),
+        };
+        assert_eq!([0, 1, 2].map(|commit| opening_entries(&request(commit))), [2, 2, 0]);
     }
 }

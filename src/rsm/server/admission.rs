@@ -38,6 +38,15 @@ pub(super) struct Admission {
     next_check: Option<Sleep>,
     /// When the first and the last command had to wait, since the leader last accepted one.
     waiting: Option<(Time, Time)>,
+    search: Option<SuccessorSearch>,
+}
+
+/// A leader without free space looks for a successor.
+struct SuccessorSearch {
+    /// When it last asked the other voters for their free space.
+    since: Time,
+    /// The transfers that it has started.
+    tries: usize,
 }
 
 /// What the leader knows about the room of another member.
@@ -75,6 +84,7 @@ impl Admission {
             questions,
             next_check: None,
             waiting: None,
+            search: None,
         }
     }
 
@@ -211,23 +221,41 @@ impl<M: StateMachine> Driver<M> {
     /// A leader that cannot even log a delete would block its group, so another member takes over.
     fn yield_if_exhausted(&mut self) {
         if !self.node.state().1 || self.admission.room.can_log() {
+            self.admission.search = None;
             return;
         }
-        self.cost_limits(self.admission.room.margin);
-        let membership = self.node.membership();
-        let voters = self.admission.peers.iter().filter(|(id, _)| membership.1.voters.contains(id));
-        let able = voters.filter_map(|(id, it)| {
-            Some((it.report.as_ref().filter(|it| !it.is_exhausted)?.spare, *id))
-        });
-        if let Some((_, successor)) = able.max() {
-            self.node.transfer(successor);
+        let now = self.env.now();
+        let search = self.admission.search.get_or_insert(SuccessorSearch { since: now, tries: 0 });
+        // Whatever filled this disk may have filled the others too, so older reports do not count.
+        let since = std::mem::replace(&mut search.since, now);
+        bug!(self.env.tuning(), room::HANDOVER_TRUSTS_OLD_REPORTS => let since = Time::ZERO);
+        let mut voters = self.node.membership().1.voters.clone();
+        voters.retain(|voter| *voter != self.env.id());
+        let spare_of = |voter: &NodeId| {
+            let peer = self.admission.peers.get(voter).filter(|it| it.asked_at >= since)?;
+            Some((peer.report.as_ref().filter(|it| !it.is_exhausted)?.spare, *voter))
+        };
+        let mut able = Vec::from_iter(voters.iter().filter_map(spare_of));
+        able.sort_unstable_by(|one, other| other.cmp(one));
+        // A server with a hung disk has free space too, but cannot take over. So they take turns.
+        if let Some((_, successor)) = able.iter().cycle().nth(search.tries) {
+            search.tries += 1;
+            self.node.transfer(*successor);
+        }
+        for voter in voters {
+            if !std::mem::replace(
+                &mut self.admission.peers.entry(voter).or_default().is_asked,
+                true,
+            ) {
+                self.ask_for_room(voter);
+            }
         }
     }
 
     /// Receives the reports of the other members, and makes room from time to time.
     pub(super) fn poll_admission(&mut self, context: &mut Context<'_>) -> bool {
         let it = &mut self.admission;
-        if !it.room.is_known() {
+        if !it.room.is_known() && self.checkpoints.exports.is_empty() {
             return false;
         }
         while let Poll::Ready(Some((member, peer))) = it.questions.poll_next_unpin(context) {
@@ -238,6 +266,11 @@ impl<M: StateMachine> Driver<M> {
             return false;
         }
         it.next_check = None;
+        // The memory engine has no upkeep, and an export keeps a whole earlier state.
+        self.checkpoints.expire_exports(&self.env);
+        if !it.room.is_known() {
+            return true;
+        }
         it.room.settle();
         if it.room.is_scarce() || !self.checkpoints.is_saved() {
             self.begin_to_make_room();

@@ -60,7 +60,7 @@ pub(super) struct Checkpoints {
     /// A snapshot must name the members of the group. A new server does not know them at first.
     knows_members: bool,
     /// An export or a follower waits for the next checkpoint.
-    is_requested: bool,
+    pub is_requested: bool,
     /// The checkpoints that are being exported, with the time of the last request.
     pub exports: BTreeMap<Index, (SnapshotMeta, Arc<Stored>, Time)>,
     /// The size of an exported chunk, in bytes.
@@ -105,7 +105,7 @@ impl Checkpoints {
         self.latest.is_saved
     }
 
-    fn expire_exports(&mut self, env: &Env) {
+    pub fn expire_exports(&mut self, env: &Env) {
         let lease = settings::EXPORT_LEASE_MILLIS.limit(&env.tuning(), EXPORT_LEASE_MILLIS);
         let now = env.now();
         let lease = Duration::from_millis(lease);
@@ -170,8 +170,6 @@ impl<M: StateMachine> Driver<M> {
     /// idle server takes a checkpoint if a good part of its state has changed. Call this regularly.
     pub(super) fn checkpoint_if_idle(&mut self) {
         let it = &mut self.checkpoints;
-        // The memory engine has no upkeep, and an export keeps a whole earlier state.
-        it.expire_exports(&self.env);
         it.idle_checks = it.idle_checks.saturating_add(1);
         let worthwhile = (it.latest.snapshot_bytes() / 4).max(self.admission.room.margin / 4);
         if it.idle_checks > PATIENT_UPKEEPS && it.committing.is_none() {
@@ -259,11 +257,19 @@ impl<M: StateMachine> Driver<M> {
         Ok(())
     }
 
+    pub(super) fn max_exports(&self) -> usize {
+        settings::EXPORTS.limit(&self.env.tuning(), MAX_EXPORTS)
+    }
+
     /// Answers a request for a chunk of a checkpoint.
     pub(super) fn export(&mut self, request: labrpc::Request, index: Index, offset: u64) {
+        let max_exports = self.max_exports();
         let checkpoints = &mut self.checkpoints;
         let now = self.env.now();
         checkpoints.expire_exports(&self.env);
+        if offset <= 2 * checkpoints.chunk && settings::EXPIRED_EXPORTS.happens(&self.env) {
+            checkpoints.exports.clear();
+        }
         let mut chosen = index;
         if offset == 0 {
             let latest = &checkpoints.latest;
@@ -282,8 +288,7 @@ impl<M: StateMachine> Driver<M> {
                 return self.respond(&request, Response::Busy);
             };
             chosen = meta.last.index;
-            if checkpoints.exports.len() < settings::EXPORTS.limit(&self.env.tuning(), MAX_EXPORTS)
-            {
+            if checkpoints.exports.len() < max_exports {
                 checkpoints.exports.insert(chosen, (meta, stored, now));
             }
         }

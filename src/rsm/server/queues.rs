@@ -1,29 +1,34 @@
-//! Shows a simulation the queues that must be empty when a server has no work.
+//! Shows a simulation what a server holds: within its bounds at all times, and nothing at rest.
 
 use super::Driver;
+use crate::gauge;
 use crate::rsm::machine::StateMachine;
 use futures::FutureExt;
-use labrpc::{Env, Sleep, settings};
 use std::task::Context;
 use std::time::Duration;
 
 /// Raft and the storage shorten some queues without waking the service.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-pub(super) fn first_showing(env: &Env) -> Option<Sleep> {
-    settings::EXPECT_REST.get(&env.tuning()).map(|_| env.sleep(INTERVAL))
-}
-
 impl<M: StateMachine> Driver<M> {
-    #[cold]
+    #[inline(never)]
+    pub(super) fn check_gauges(&self) {
+        let reads = self.reads.count + self.follower_reads.count;
+        gauge::check("waiting reads", reads as u64, self.config.max_waiting_reads as u64);
+        let exports = self.checkpoints.exports.len();
+        gauge::check("exports", exports as u64, self.max_exports() as u64);
+        self.pending_replies.check_gauge();
+    }
+
+    #[inline]
     pub(super) fn show_queues(&mut self, context: &mut Context<'_>) {
-        while let Some(timer) = &mut self.next_showing
-            && timer.poll_unpin(context).is_ready()
-        {
+        let Some(shown) = self.node.shown_queues() else { return };
+        let timer = self.next_showing.get_or_insert_with(|| self.env.sleep(INTERVAL));
+        while timer.poll_unpin(context).is_ready() {
             *timer = self.env.sleep(INTERVAL);
         }
         let reads = self.reads.count + self.follower_reads.count;
-        labrpc::lock(self.node.queue_lengths()).extend([
+        labrpc::lock(shown).extend([
             ("pending replies", self.pending_replies.operation_count()),
             ("proposals", self.proposals.len() + self.waiters.len()),
             ("reads", reads + self.queued_barrier_reads.len()),

@@ -11,7 +11,7 @@ use crate::rsm::reconciler::ERROR_BACKOFF;
 use crate::rsm::replica::LogCommand;
 use bytes::Bytes;
 use futures::FutureExt;
-use labrpc::Sleep;
+use labrpc::{Sleep, settings};
 use std::task::Context;
 use std::time::Duration;
 
@@ -19,6 +19,7 @@ use std::time::Duration;
 const NO_ROOM_BACKOFF: Duration = Duration::from_millis(500);
 
 /// An encoded command of the reconciler.
+#[derive(Clone)]
 pub(super) struct BackgroundCommand {
     bytes: Bytes,
     /// The command waits only while this server leads this term.
@@ -80,7 +81,11 @@ impl<M: StateMachine> Driver<M> {
                 self.replica.apply(self.replica.applied(), &bytes);
                 continue;
             }
-            self.reconciling.waiting.push(BackgroundCommand { bytes, leader_term });
+            let command = BackgroundCommand { bytes, leader_term };
+            if settings::DUPLICATE_BACKGROUND_COMMANDS.happens(&self.env) {
+                self.reconciling.waiting.push(command.clone());
+            }
+            self.reconciling.waiting.push(command);
         }
         self.propose_waiting() || has_commands
     }

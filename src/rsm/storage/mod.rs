@@ -410,6 +410,10 @@ impl SnapshotStore for Storage {
         self.room.take_after(unwritten, bytes)
     }
 
+    fn takes_opening_entries(&mut self, bytes: u64, unwritten: u64) -> bool {
+        self.room.fits_in_floor(unwritten + bytes)
+    }
+
     fn takes_chunk(&mut self, offset: u64, bytes: u64, is_last: bool) -> bool {
         self.room.take_snapshot((offset, offset + bytes), is_last)
     }

@@ -6,8 +6,8 @@
 //! ```
 //!
 //! New data may take only the *spare* room. A checkpoint or a sweep leaves half of the margin, so
-//! that deletes can still be logged. No entry takes the *floor*, a quarter of the margin, which is
-//! for votes and for the next start.
+//! that deletes can still be logged. The *floor*, a quarter of the margin, is for votes, for the
+//! next start, and for the entries that a new leader must commit before it can answer reads.
 
 use super::stored::Stored;
 use crate::bugs::bug;
@@ -71,7 +71,8 @@ struct RoomGauge {
     incoming: u64,
     /// The offset up to which that snapshot is written.
     received: u64,
-    is_exhausted: bool,
+    /// The size of the last entries or snapshot, if they did not fit. Otherwise 0.
+    refused: u64,
     is_blocked: bool,
 }
 
@@ -135,7 +136,7 @@ impl Room {
             recorded: Index(0),
             incoming: 0,
             received: 0,
-            is_exhausted: false,
+            refused: 0,
             is_blocked: false,
         });
         Room { gauge: gauge.map(|gauge| Arc::new(Mutex::new(gauge))), margin }
@@ -199,9 +200,19 @@ impl Room {
             if it.spent + bytes > self.step() {
                 it.look();
             }
-            it.is_exhausted = it.measure(wanted, RoomGauge::for_log) < wanted;
-            it.spent += if it.is_exhausted { 0 } else { bytes };
-            !it.is_exhausted
+            let fits = it.measure(wanted, RoomGauge::for_log) >= wanted;
+            it.refused = if fits { 0 } else { wanted };
+            it.spent += if fits { bytes } else { 0 };
+            fits
+        })
+    }
+
+    /// Whether these bytes fit if they may take three quarters of the floor.
+    pub(super) fn fits_in_floor(&self, bytes: u64) -> bool {
+        self.with(true, |it| {
+            bug!(it.tuning, room::FULL_FOLLOWER_REFUSES_NOOP => return false);
+            it.look();
+            it.free >= bytes + COMMAND_OVERHEAD + it.margin / 16
         })
     }
 
@@ -212,9 +223,13 @@ impl Room {
         })
     }
 
-    /// Whether the node has turned away the last entries, or the last chunk of a snapshot.
+    /// Whether the node has turned away the last entries, or the last chunk of a snapshot, and
+    /// would do so again.
     pub(crate) fn is_exhausted(&self) -> bool {
-        self.with(false, |it| it.is_exhausted)
+        self.with(false, |it| {
+            bug!(it.tuning, room::FULL_DISK_REMEMBERED => return it.refused > 0);
+            it.refused > 0 && it.measure(it.refused, RoomGauge::for_log) < it.refused
+        })
     }
 
     // --- checkpoints
@@ -317,10 +332,10 @@ impl Room {
             let unwritten = end.saturating_sub(it.received);
             // Rows take more room in a file than in a stream.
             let bytes = unwritten + unwritten / 4 + 2 * HEADERS_END as u64;
-            it.is_exhausted =
-                it.measure(u64::MAX, RoomGauge::for_log) < bytes && (start > 0 || is_last);
-            it.incoming = if it.is_exhausted { before } else { bytes };
-            !it.is_exhausted
+            let fits = it.measure(u64::MAX, RoomGauge::for_log) >= bytes || start == 0 && !is_last;
+            it.refused = if fits { 0 } else { bytes };
+            it.incoming = if fits { bytes } else { before };
+            fits
         })
     }
 

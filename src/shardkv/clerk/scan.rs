@@ -8,7 +8,7 @@ use crate::shardkv::bugs::bug;
 use crate::shardkv::operation::{GroupAnswer, GroupQuery};
 use crate::shardmaster::ShardId;
 use bytes::Bytes;
-use labrpc::Time;
+use labrpc::{Time, settings};
 use std::collections::BTreeMap;
 
 /// Asking a shard for fewer keys than this saves less than a second request costs.
@@ -105,7 +105,8 @@ impl Clerk {
         let limit = self.page_limit(limit);
         // Hashing spreads the keys. A shard seldom has two standard deviations above the mean.
         let mean = limit.div_ceil(shards as u64);
-        let share = (mean + 2 * mean.isqrt()).max(FEW_KEYS).min(limit);
+        let least = settings::SCAN_SHARE_KEYS.limit(&self.env.tuning(), FEW_KEYS);
+        let share = (mean + 2 * mean.isqrt()).max(least).min(limit);
         for shard in 0..shards {
             cursor.pages.push(self.read_page(&cursor, shard, share, &mut deadline).await?);
         }

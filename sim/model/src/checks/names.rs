@@ -59,6 +59,8 @@ pub const CHECK_NAMES: &[&str] = &[
     "budget-exceeded",
     "recovery-refused",
     "room-kept",
+    "service",
+    "read-confirmed",
     "leftovers",
     "healthy-disk",
     "no-lost-write",

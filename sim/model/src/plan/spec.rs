@@ -56,6 +56,11 @@ impl RunSpec {
         self.settings.insert(name.into(), value);
     }
 
+    /// Whether the run has the strict ending, and the checks that come with it.
+    pub fn is_strict(&self) -> bool {
+        self.settings.get(labrpc::settings::STRICT_CHECKS.name) == Some(&1)
+    }
+
     /// Returns a setting to its default.
     pub fn unset(&mut self, name: &str) {
         self.settings.remove(name);

@@ -59,6 +59,17 @@ pub struct ClusterFiles {
 /// Keys with their values.
 pub type ClusterListing = Vec<(Bytes, Bytes)>;
 
+/// A key in a backup, with all that a restore must bring back.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[allow(missing_docs)] // of the fields
+pub struct BackupKey {
+    pub key: Bytes,
+    pub value: Bytes,
+    pub flags: u32,
+    /// The part of its TTL that was left.
+    pub ttl_millis: Option<u64>,
+}
+
 /// What a successful procedure says.
 #[derive(Clone, Debug)]
 #[allow(missing_docs)] // of the fields
@@ -69,10 +80,12 @@ pub enum ClusterResult {
     HandedOver(u64),
     /// The servers that the controller lists for the group after a change of its members.
     Announced(Vec<NodeId>),
-    /// The keys of a backup or of a scan, except those of the `missing` shards. `file` is the
-    /// position of a backup in [`ClusterFiles::backups`].
-    Listed { keys: ClusterListing, missing: BTreeSet<u32>, file: Option<usize> },
-    /// Like `Listed`. The file admits that it is `partial` in some shards, and that `doubtful` ones
+    /// The keys of a scan.
+    Listed(ClusterListing),
+    /// The keys of a backup, except those of the `missing` shards. `file` is its position in
+    /// [`ClusterFiles::backups`].
+    Saved { keys: Vec<BackupKey>, missing: BTreeSet<u32>, file: usize },
+    /// Like `Saved`. The file admits that it is `partial` in some shards, and that `doubtful` ones
     /// may lack the latest writes. The network delivered the statuses of the `answered` servers.
     Recovered {
         keys: ClusterListing,
@@ -82,8 +95,8 @@ pub enum ClusterResult {
         file: usize,
     },
     /// The keys that were taken from these `files`, and what a scan has found after their
-    /// restoration.
-    Restored { saved: ClusterListing, found: ClusterListing, files: Vec<usize> },
+    /// restoration. In the store, each begins with the `prefix`.
+    Restored { saved: Vec<BackupKey>, found: ClusterListing, files: Vec<usize>, prefix: String },
 }
 
 /// What happens during a procedure.

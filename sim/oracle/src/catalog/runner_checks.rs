@@ -246,6 +246,24 @@ pub const RUNNER_CHECKS: &[CheckInfo] = &[
          next checkpoint beside the old one, and any snapshot or shard that it was receiving.",
     ),
     CheckInfo::external(
+        "service",
+        "While a connected majority of each group has working disks, each client completes its \
+         reads and writes in bounded time, whatever the other servers do. Reads also complete if \
+         all disks are full",
+        "this program",
+        "Follow the requests of this client. If they all reach one faulty server, ask why it keeps \
+         its leadership, or why the client does not move on. Otherwise, find what the server that \
+         receives them is waiting for.",
+    ),
+    CheckInfo::external(
+        "read-confirmed",
+        "A leader answers a read only after a majority has replied to messages that it sent after \
+         the read began",
+        "thesis 6.4",
+        "A reply to an earlier heartbeat shows only that the server was the leader before the read. \
+         Another leader may have committed a write since then. Start a new round of heartbeats.",
+    ),
+    CheckInfo::external(
         "leftovers",
         "After a quiet period, the queues of a server are empty, and it has only one file of each \
          kind",

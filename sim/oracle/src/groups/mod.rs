@@ -5,6 +5,7 @@
 //! sent, and to the group of its receiver when it arrives. If that node is a client, the message
 //! goes to the group of the other node.
 
+pub(crate) mod backups;
 mod stores;
 
 use crate::catalog::{all_checks, runner_violation};

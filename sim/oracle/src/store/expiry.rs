@@ -92,12 +92,22 @@ pub struct ExpiryBounds {
     /// For each entry that set a time to live: the earliest time at which its operation began.
     began: BTreeMap<(StoreId, StorePoint), Time>,
     needless_ticks: BTreeMap<StoreId, u32>,
+    /// When the first restore began. It sets TTLs without a client.
+    pub first_restore: Option<Time>,
 }
 
 impl Default for ExpiryBounds {
     fn default() -> ExpiryBounds {
         let (jumps, open, began, needless_ticks) = Default::default();
-        ExpiryBounds { slowest: TRUE_RATE, fastest: TRUE_RATE, jumps, open, began, needless_ticks }
+        ExpiryBounds {
+            slowest: TRUE_RATE,
+            fastest: TRUE_RATE,
+            jumps,
+            open,
+            began,
+            needless_ticks,
+            first_restore: None,
+        }
     }
 }
 
@@ -131,8 +141,9 @@ impl ExpiryBounds {
     /// Records that an entry executes an operation. If several open operations are equal, assumes
     /// the earliest.
     pub fn executed(&mut self, point: (StoreId, StorePoint), call: &KvCall) {
-        if let Some((.., invoked)) = self.open.iter().find(|(_, open, _)| open == call) {
-            self.began.insert(point, *invoked);
+        let invoked = self.open.iter().find(|(_, open, _)| open == call).map(|(.., at)| *at);
+        if let Some(invoked) = invoked.or(self.first_restore) {
+            self.began.insert(point, invoked);
         }
     }
 

@@ -15,7 +15,8 @@ use history::{Expect, Key, Reply, Value};
 use kvapi::internal::{Action, Transaction};
 use kvapi::{ChangeKind, ClockTick, KeyChange, KeyInfo, OpStatus, Ttl, TxnReply};
 use labrpc::Index;
-use std::collections::BTreeMap;
+use sim_model::internal::BackupKey;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A point in the life of a store. Points are ordered by time.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
@@ -291,6 +292,29 @@ impl ReferenceMap {
         let info =
             KeyInfo { len: len as u64, flags, version, revision, value_revision, ttl_millis };
         Some((info, self.value(stored)))
+    }
+
+    /// This point, and each later one at which a key or the clock has changed.
+    pub fn points_since(&self, first: StorePoint) -> BTreeSet<StorePoint> {
+        let of_keys = self.keys.values().flatten().map(|(point, _)| *point);
+        let changes = of_keys.chain(self.clock.iter().map(|(point, _)| *point));
+        changes.filter(|point| *point > first).chain([first]).collect()
+    }
+
+    /// What a backup that is taken at this point must have for a key.
+    pub fn saved_key(&self, key: &Key, at: StorePoint) -> Option<BackupKey> {
+        let (KeyInfo { flags, ttl_millis, .. }, value) = self.describe(key, at)?;
+        Some(BackupKey {
+            key: key.clone(),
+            value: Bytes::copy_from_slice(value),
+            flags,
+            ttl_millis,
+        })
+    }
+
+    /// The same for the key as it was first written.
+    pub fn first_saved_key(&self, key: &Key) -> Option<BackupKey> {
+        self.saved_key(key, self.keys.get(key)?.first()?.0)
     }
 
     /// The value and the version of a key at a point.

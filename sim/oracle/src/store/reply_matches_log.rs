@@ -145,7 +145,7 @@ impl ReplyMatchesLog {
     }
 
     /// The store that a key belongs to, if `group` executes an operation on it.
-    fn store_of(&self, key: &Key, group: u32) -> StoreId {
+    pub fn store_of(&self, key: &Key, group: u32) -> StoreId {
         StoreId::of(group, (self.shard_of)(key))
     }
 
@@ -280,6 +280,11 @@ impl ReplyMatchesLog {
         self.executed.entry(place).or_default().push(executed);
         self.resized(place, id);
         Ok(())
+    }
+
+    /// The latest point of each store that a completed operation has named.
+    pub fn acknowledged_points(&self) -> BTreeMap<StoreId, StorePoint> {
+        self.frontier.stores.clone()
     }
 
     /// Records that a client invokes an operation.

@@ -9,6 +9,7 @@ use labrpc::sim::{BootFn, DiskConditions, SimCommand, SimHandle};
 use labrpc::{Env, NodeId, Time};
 use sim_model::plan::{Client, KvOp, Op};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// A client, run as a task of its node.
 #[derive(Clone)]
@@ -61,7 +62,11 @@ impl ClientNode {
 
     /// Returns the time at which this client gives up on an operation that begins now.
     pub fn deadline(&self) -> Time {
-        self.env.now() + self.shared.plan.knobs.operation_timeout.0
+        /// A probe that may fail should not hold up those behind it.
+        const OPTIONAL_PROBE: Duration = Duration::from_secs(1);
+        let is_optional = self.shared.probes.is_optional(self.number);
+        self.env.now()
+            + if is_optional { OPTIONAL_PROBE } else { self.shared.plan.knobs.operation_timeout.0 }
     }
 }
 

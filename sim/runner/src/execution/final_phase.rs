@@ -8,6 +8,7 @@ use labrpc::sim::{BootFn, DiskConditions, NetConditions, NodeSet, SimCommand, Si
 use labrpc::{Env, NodeId};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 impl PlanRunner {
     /// Prevents new faults, and lets the protocol end the run.
@@ -18,7 +19,11 @@ impl PlanRunner {
         self.end_second_process();
         self.end_lock_delays().await;
         self.protocol.clone().final_phase(self).await?;
-        self.expect_rest().await
+        self.expect_rest().await?;
+        if self.shared.spec.is_strict() && self.plan.final_phase.serve {
+            self.protocol.clone().strict_ending(self).await?;
+        }
+        Ok(())
     }
 
     /// Resets the network conditions, ends the disk faults, delays and pauses of these servers, and
@@ -50,7 +55,7 @@ impl PlanRunner {
                 if !lab.view(|view| view.up()).contains(node) {
                     return lab.execute(SimCommand::Boot { node });
                 }
-                lab.sleep(std::time::Duration::from_millis(100)).await;
+                lab.sleep(Duration::from_millis(100)).await;
             }
         });
     }
@@ -67,6 +72,15 @@ impl PlanRunner {
         task: impl Fn(Env) -> BoxFuture<'static, ()> + Send + Sync + 'static,
     ) -> bool {
         self.lab.note(None, "PHASE verify");
+        self.run_last_client_within(self.plan.final_phase.within.0, task).await
+    }
+
+    /// The same with a time limit of its own. A run can have only one such client.
+    pub async fn run_last_client_within(
+        &mut self,
+        limit: Duration,
+        task: impl Fn(Env) -> BoxFuture<'static, ()> + Send + Sync + 'static,
+    ) -> bool {
         let has_ended = Arc::new(AtomicBool::new(false));
         let result = has_ended.clone();
         let booter: BootFn = Arc::new(move |env| {
@@ -76,7 +90,7 @@ impl PlanRunner {
         let node = NodeId(self.plan.spare_node().0 + 1);
         self.lab.add_node(node, DiskConditions::default(), booter);
         self.lab.execute(SimCommand::Boot { node });
-        let deadline = self.lab.now() + self.plan.final_phase.within.0;
+        let deadline = self.lab.now() + limit;
         let has_ended = |_: &mut PlanRunner| has_ended.load(Ordering::Relaxed).then_some(());
         self.wait_until(deadline, has_ended).await.is_some()
     }

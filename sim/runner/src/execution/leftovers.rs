@@ -3,7 +3,7 @@
 use super::plan_runner::{PlanRunner, Stop};
 use labrpc::NodeId;
 use labrpc::settings::EXPECT_REST;
-use labrpc::sim::{DiskVersion, SimDuration};
+use labrpc::sim::{DiskVersion, NodeSet, SimDuration};
 
 /// Longer than the time for which a server keeps an export.
 const QUIET: SimDuration = SimDuration::secs(40);
@@ -14,8 +14,20 @@ impl PlanRunner {
         if self.shared.spec.settings.get(EXPECT_REST.name) != Some(&1) {
             return Ok(());
         }
+        self.wait_for_rest(self.all()).await
+    }
+
+    /// Like [`expect_rest`](Self::expect_rest), for servers that may not have shown their queues.
+    pub(crate) async fn expect_no_leftovers(&mut self, servers: NodeSet) -> Result<(), Stop> {
+        servers.iter().for_each(|node| _ = self.protocol.queue_lengths(node));
+        // Until then, a heartbeat has woken each server, and it has shown its queues.
+        self.lab.sleep(2 * self.plan.knobs.heartbeat.0).await;
+        self.wait_for_rest(servers).await
+    }
+
+    async fn wait_for_rest(&mut self, servers: NodeSet) -> Result<(), Stop> {
         let find = |runner: &PlanRunner| {
-            runner.up().iter().find_map(|node| Some((node, runner.leftover(node)?)))
+            runner.up().and(servers).iter().find_map(|node| Some((node, runner.leftover(node)?)))
         };
         let deadline = self.lab.now() + QUIET.0;
         self.wait_until(deadline, |runner| find(runner).is_none().then_some(())).await;

@@ -63,7 +63,7 @@ impl OperatorNode {
         shared.operator_finished();
     }
 
-    async fn attempt(
+    pub(crate) async fn attempt(
         &self,
         protocol: &Arc<dyn ProtocolRun>,
         command: &OperatorCommand,

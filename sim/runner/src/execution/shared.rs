@@ -3,6 +3,7 @@
 
 use super::administrator::TargetVoters;
 use super::lock_delays::DelayEnds;
+use super::probes::Probes;
 use super::servers::Started;
 use crate::monitor::Monitored;
 use labrpc::sim::{DurationRange, NodeSet, SimCommand, SimHandle};
@@ -60,6 +61,7 @@ pub struct Shared {
     latest_age: Mutex<Option<Duration>>,
     unreached: Mutex<Vec<String>>,
     pub target_voters: TargetVoters,
+    pub(crate) probes: Probes,
     /// Signals the fork, if the run has one that redraws the plan.
     pub redraw: Option<Reseed>,
 }
@@ -86,6 +88,7 @@ impl Shared {
             latest_age: Mutex::default(),
             unreached: Mutex::new(Vec::new()),
             target_voters: TargetVoters::default(),
+            probes: Probes::default(),
             plan,
         }
     }

@@ -8,6 +8,7 @@
 //! choices.
 
 mod minorities;
+pub(crate) mod mixed;
 mod replacements;
 mod stragglers;
 mod transitions;

@@ -283,13 +283,14 @@ impl ClusterOracle {
         let all = 0..self.plan.knobs.shards;
         let mut freshness = Freshness::default();
         let (keys, file) = match result {
-            ClusterResult::Listed { keys, missing, file } => {
-                let is_partial = attempt.procedure == ClusterProcedure::Backup { partial: true };
-                if !is_partial && !missing.is_empty() {
-                    return Err(format!("it lacks {} shards", missing.len()));
-                }
+            ClusterResult::Listed(keys) => {
+                freshness.require(all, attempt.began);
+                (keys, None)
+            }
+            // Its keys are compared with the reference store instead.
+            ClusterResult::Saved { missing, file, .. } => {
                 freshness.require(all.filter(|shard| !missing.contains(shard)), attempt.began);
-                (keys, *file)
+                return Ok(Some((*file, freshness)));
             }
             ClusterResult::Recovered { keys, partial, doubtful, answered, file } => {
                 freshness = self.recoverable(attempt, answered, partial)?;
@@ -297,13 +298,6 @@ impl ClusterOracle {
                 let is_current = |it: &u32| !partial.contains(it) && !doubtful.contains(it);
                 freshness.require(all.filter(is_current), attempt.began);
                 (keys, Some(*file))
-            }
-            ClusterResult::Restored { saved, found, .. } if saved != found => {
-                return Err(format!(
-                    "the {} keys that it covers differ from the {} saved ones",
-                    found.len(),
-                    saved.len()
-                ));
             }
             ClusterResult::Restored { found, files, .. } => {
                 freshness = self.copies.newest_of(files);
@@ -360,11 +354,8 @@ impl ClusterOracle {
         for (key, writes) in self.writes.with_prefix(prefix) {
             let value = found.get(key);
             let required = shard_of(key).map_or(attempt.began, |shard| freshness.of(shard));
-            // A partial backup may leave a shard out, but what it has must be current.
-            let is_live = matches!(attempt.procedure, ClusterProcedure::Backup { .. });
-            let since = if is_live && value.is_some() { attempt.began } else { required };
             match value {
-                _ if may_find(writes, since, value) => {}
+                _ if may_find(writes, required, value) => {}
                 None => {
                     return Err(format!("it lacks {}, which was acknowledged before", quoted(key)));
                 }

@@ -6,7 +6,7 @@ use super::monitor::RaftMonitor;
 use crate::execution::{command, monitor_change, with_deadline};
 use crate::monitor::{Interest, Monitored};
 use crate::reports::ClientReport;
-use labrpc::sim::NodeSet;
+use labrpc::sim::{NodeSet, SimCommand};
 use labrpc::{Index, NodeId, Rng, Time};
 use sim_model::plan::{Client, Op};
 use sim_oracle::hash_of_command;
@@ -24,11 +24,15 @@ pub(super) async fn read_index(raft: &RaftRun, node: NodeId, deadline: Time) {
     let lab = &raft.lab;
     let Some(peer) = raft.peer(node) else { return };
     let floor = lab.with_monitor_as(|monitor: &mut RaftMonitor| monitor.highest_applied(node));
+    let began = lab.now();
     let answer = with_deadline(lab, deadline, peer.read()).await.flatten();
     let still_runs = raft.peer(node).is_some_and(|now| Arc::ptr_eq(&now, &peer));
     if let Some(index) = answer.filter(|_| still_runs) {
         let applied = lab.with_monitor_as(|monitor: &mut RaftMonitor| monitor.applied(node));
         lab.report(&ClientReport::ReadIndex { node, index, floor, applied });
+        if lab.with_monitor_as(|it: &mut RaftMonitor| it.is_read_unconfirmed(node, began)) {
+            lab.execute(SimCommand::End);
+        }
     }
 }
 

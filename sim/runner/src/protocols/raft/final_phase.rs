@@ -204,7 +204,7 @@ impl PlanRunner {
 
     /// Waits until all replica groups have adopted the latest configuration, each shard is served
     /// by its owner, and all other copies of installed shards are deleted.
-    async fn expect_settled_shards(
+    pub(super) async fn expect_settled_shards(
         &mut self,
         timeout: Duration,
         deadline: Time,

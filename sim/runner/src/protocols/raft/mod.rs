@@ -5,9 +5,11 @@ mod client;
 mod digest_service;
 mod final_phase;
 mod kv_client;
+mod lasting_faults;
 mod monitor;
 mod narrator;
 mod operator;
+mod strict_ending;
 mod truncation;
 
 use crate::execution::{
@@ -118,6 +120,13 @@ impl ProtocolRun for RaftRun {
         runner: &mut PlanRunner,
     ) -> LocalBoxFuture<'_, Result<(), Stop>> {
         Box::pin(runner.final_phase_of_raft())
+    }
+
+    fn strict_ending(
+        self: Arc<Self>,
+        runner: &mut PlanRunner,
+    ) -> LocalBoxFuture<'_, Result<(), Stop>> {
+        Box::pin(runner.strict_ending_of_raft(self))
     }
 
     fn operate(

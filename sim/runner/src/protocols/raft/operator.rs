@@ -21,9 +21,11 @@ impl RaftRun {
         };
         let (plan, operator) = (&self.shared.plan, node.env.id());
         let (lab, reporter) = (self.lab.clone(), self.lab.clone());
+        let start =
+            self.lab.with_monitor_as(|it: &mut RaftMonitor| it.oracles.procedure_began(&procedure));
         let call = ClusterCall {
             env: node.env.clone(),
-            procedure,
+            procedure: procedure.clone(),
             timeout: command.timeout.0,
             knobs: plan.knobs.clone(),
             groups: plan.all_groups(),
@@ -37,7 +39,11 @@ impl RaftRun {
             }),
         };
         let result = cluster.run(call).await?;
-        if self.lab.with_monitor_as(|it: &mut RaftMonitor| it.is_false_success(operator, &result)) {
+        let is_false = |it: &mut RaftMonitor| {
+            it.check_contents(&procedure, &start, &result);
+            it.is_false_success(operator, &result)
+        };
+        if self.lab.with_monitor_as(is_false) {
             self.lab.execute(SimCommand::End);
         }
         Ok(())

@@ -21,11 +21,12 @@ mod pipeline_model;
 mod transactions;
 
 use self::transactions::SeenKeys;
-use crate::execution::{ClientNode, ClientWorker, Shared, bytes};
+use crate::execution::{ClientNode, ClientWorker, Probe, Shared, bytes};
 use crate::reports::ClientReport;
 use crate::reports::display::describe_call;
 use bytes::Bytes;
 use futures::FutureExt;
+use futures::future::select;
 use history::internal::KvCall;
 use history::{Call, Expect, Reply};
 use kvapi::ChangePage;
@@ -62,10 +63,18 @@ pub(super) async fn run(client: ClientNode) {
         splits: Rng::new(plan.seed, &format!("commands of client {}", client.number)),
         client: client.clone(),
     };
-    client.run_planned(&mut worker).await;
-    if plan.clients[client.number as usize - 1].ops.is_empty() {
-        client.serve_script(&mut worker).await;
+    let workload = async {
+        client.run_planned(&mut worker).await;
+        if plan.clients[client.number as usize - 1].ops.is_empty() {
+            client.serve_script(&mut worker).await;
+        }
+    };
+    if !client.shared.spec.is_strict() {
+        return workload.await;
     }
+    // The first probe ends a pause in the workload. No operation is open by then.
+    select(pin!(workload), pin!(client.shared.probes.current(client.number))).await;
+    worker.run_probes().await;
 }
 
 impl ClientNode {
@@ -88,7 +97,13 @@ impl ClientNode {
         if self.env.now() < deadline && !is_excused {
             self.lab.report(&ClientReport::GaveUp { failure: failure.clone(), is_write });
         }
-        self.count_failure(failure);
+        if !self.is_probing() {
+            self.count_failure(failure);
+        }
+    }
+
+    fn is_probing(&self) -> bool {
+        self.shared.probes.have_begun(self.number)
     }
 
     /// Waits for a result. Returns `None` if the run stops its clients first.
@@ -98,7 +113,7 @@ impl ClientNode {
             let mut next_check = pin!(self.lab.sleep(STOP_CHECK_INTERVAL).fuse());
             futures::select_biased! {
                 output = result => return Some(output),
-                () = next_check => if self.shared.clients_must_stop() { return None },
+                () = next_check => if self.shared.clients_must_stop() && !self.is_probing() { return None },
             }
         }
     }
@@ -146,7 +161,7 @@ impl ClientWorker for Worker {
                 self.watch(prefix, &store_of, from_now).await
             }
             ResolvedOp::StaleRead(call) => self.read_stale(call).await,
-            ResolvedOp::Controller(ask) => self.ask_controller(ask).await,
+            ResolvedOp::Controller(ask) => is_known(&self.ask_controller(ask).await),
         };
         if !is_known {
             self.abandon_processes(1);
@@ -159,6 +174,31 @@ impl Worker {
     /// operation, so the client continues under a new process id.
     fn abandon_processes(&mut self, count: usize) {
         self.process += (count * self.client.shared.plan.clients.len()) as u32;
+    }
+
+    /// Runs the operations of the strict ending, with the clerk and the sessions of the workload.
+    async fn run_probes(&mut self) {
+        let ClientNode { lab, shared, number, .. } = self.client.clone();
+        let mut pauses = shared.rng(&format!("probes of client {number}"));
+        loop {
+            let Probe { op, must_succeed } = shared.probes.current(number).await;
+            let result = match self.last_seen.request(&op) {
+                ResolvedOp::Call(call, route) => {
+                    self.call(call, route).await.map(|it| it.map(drop))
+                }
+                ResolvedOp::Controller(ask) => self.ask_controller(ask).await,
+                _ => unreachable!("a probe is a plain call"),
+            };
+            if !is_known(&result) {
+                self.abandon_processes(1);
+            }
+            if must_succeed && result != Some(Ok(())) {
+                // Clients that retry in step could evict each other's sessions forever.
+                lab.sleep(Duration::from_millis(pauses.in_range(10..=200))).await;
+            } else {
+                shared.probes.finish(number, lab.now());
+            }
+        }
     }
 
     /// Calls the key/value service.
@@ -283,21 +323,21 @@ impl Worker {
         true
     }
 
-    /// Sends a request to the shard controller. Returns whether the outcome is known.
-    async fn ask_controller(&mut self, ask: ControllerRequest) -> bool {
+    /// Sends a request to the shard controller. `None`: the run stopped its clients first.
+    async fn ask_controller(&mut self, ask: ControllerRequest) -> Option<Result<(), CallError>> {
         let process = self.process;
         self.client.lab.report(&ClientReport::ControllerInvoked { process, ask: ask.clone() });
         let controller = self.controller.as_mut().expect("the plan fits the system under test");
         let deadline = self.client.deadline();
         let result = self.client.unless_stopped(controller.request(&ask, deadline)).await;
-        let is_known = is_known(&result);
+        let outcome = result.as_ref().map(|it| it.as_ref().map(drop).map_err(|error| *error));
         let error = error(&result);
         self.client.lab.report(&ClientReport::ControllerReturned { process, result });
         if let Some(error) = error {
             let is_write = !matches!(ask, ControllerRequest::Query(_));
             self.client.failed(ask, is_write, error, deadline);
         }
-        is_known
+        outcome
     }
 }
 

@@ -3,8 +3,8 @@
 use super::RaftMonitor;
 use crate::reports::ClientReport;
 use crate::reports::display::describe_exchange;
-use labrpc::NodeId;
 use labrpc::sim::EventTime;
+use labrpc::{NodeId, Time};
 use sim_model::system::kv::{CallError, ReplicaReply};
 use sim_oracle::{Fact, Mark, Violation, runner_violation};
 
@@ -77,6 +77,21 @@ impl RaftMonitor {
                 self.learn_of(stamp, node, &Fact::ReadIndexReceived { index, floor, applied });
             }
         }
+    }
+
+    /// A server has answered a read that began at this time. Returns whether the run ends.
+    pub fn is_read_unconfirmed(&mut self, node: NodeId, began: Time) -> bool {
+        let Some(confirmers) = self.confirmations.as_ref().map(|it| it.since(node, began)) else {
+            return false;
+        };
+        if !self.oracles.ghost_state_of_server(node).quorums().suffice(confirmers) {
+            let detail = format!(
+                "{node} answers a read, but no majority has replied to a message that it sent after \
+                 the read began"
+            );
+            self.ledger.violate(runner_violation("read-confirmed", detail, self.ledger.stamp));
+        }
+        self.ledger.violation.is_some()
     }
 
     fn check_age(&self, stamp: EventTime, client: u32, reply: &ReplicaReply) -> Option<Violation> {

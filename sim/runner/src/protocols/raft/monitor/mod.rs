@@ -2,6 +2,7 @@
 
 mod applied;
 mod clients;
+mod confirmations;
 mod controller;
 mod disks;
 mod disturbances;
@@ -16,6 +17,7 @@ use crate::recording::{Insight, describe_fault};
 use crate::reports::{ClientReport, ServiceReport};
 use applied::AppliedEntries;
 use bytes::Bytes;
+use confirmations::Confirmations;
 use controller::ControllerHistory;
 use disks::{Disks, Expected};
 use disturbances::Disturbances;
@@ -44,6 +46,8 @@ pub struct RaftMonitor {
     pub controller: ControllerHistory,
     marks: ServiceMarks,
     ages: Option<ReadAges>,
+    /// Only in a strict run of a Raft without a service, whose voters never change.
+    confirmations: Option<Confirmations>,
     /// `None` without operators.
     operations: Option<ClusterOracle>,
 }
@@ -53,7 +57,11 @@ impl RaftMonitor {
         let RunLedger { system, plan, .. } = &ledger;
         let servers = plan.server_count();
         let operators = ledger.spec.operators.len();
+        let follows_reads = ledger.spec.is_strict()
+            && !ledger.options.capabilities.own_state
+            && plan.voters.is_none();
         RaftMonitor {
+            confirmations: follows_reads.then(Confirmations::default),
             oracles: Oracles::of(&ledger.spec, system),
             early_failure: None,
             disks: Disks::new(system.clone(), servers),
@@ -106,6 +114,9 @@ impl RaftMonitor {
     fn sent(&mut self, stamp: EventTime, packet: &Packet, sending: SendOutcome) {
         self.ledger.count_sent(packet, sending);
         let wire = self.ledger.decode(packet);
+        if let Some(confirmations) = &mut self.confirmations {
+            confirmations.sent(packet, wire);
+        }
         let violation = self.oracles.sent(stamp, packet, &Fact::Sent { packet, wire });
         self.ledger.violate_if(violation);
     }
@@ -115,6 +126,9 @@ impl RaftMonitor {
         let wire = self.ledger.decode(packet);
         let term = wire.and_then(|wire| wire.term());
         let violation = self.oracles.delivered(stamp, packet, &Fact::Delivered { packet, wire });
+        if let Some(confirmations) = &mut self.confirmations {
+            confirmations.delivered(packet, wire);
+        }
         if let Some(ages) = &mut self.ages {
             ages.delivered(stamp.at, packet, wire);
         }

@@ -4,8 +4,8 @@ use super::RaftMonitor;
 use crate::reports::{ClientReport, OperatorReport, OperatorStep};
 use labrpc::sim::{EventTime, NodeSet, Observed};
 use labrpc::{EntryPayload, Event, Index, NodeId, Role};
-use sim_model::internal::{ClusterResult, MachineChange, Procedure};
-use sim_oracle::internal::OperationFinding;
+use sim_model::internal::{ClusterProcedure, ClusterResult, MachineChange, Procedure};
+use sim_oracle::internal::{OperationFinding, ProcedureStart};
 use sim_oracle::{Oracles, runner_violation};
 
 /// Whether the disk of a server has this committed entry.
@@ -26,6 +26,18 @@ impl RaftMonitor {
     pub(super) fn show_shard_event(&mut self, stamp: EventTime, event: &Event) {
         let judged = self.operations.as_mut().map_or(Ok(()), |it| it.shard_event(stamp.at, event));
         self.blame_operator(stamp, judged);
+    }
+
+    pub(crate) fn check_contents(
+        &mut self,
+        procedure: &ClusterProcedure,
+        start: &ProcedureStart,
+        result: &ClusterResult,
+    ) {
+        let judged = self.oracles.check_contents(procedure, start, result).map_err(|what| {
+            ("backup-complete", format!("`{procedure}` reports success, but {what}"))
+        });
+        self.blame_operator(self.ledger.stamp, judged);
     }
 
     pub(crate) fn is_false_success(&mut self, operator: NodeId, result: &ClusterResult) -> bool {

@@ -1,0 +1,178 @@
+//! Compares backups and restores with the reference store, field by field.
+//!
+//! A backup need not show all shards at the same instant. But each shard must be exactly as it was
+//! at some point after the backup began.
+
+use super::Oracles;
+use crate::store::reference_map::{ReferenceMap, StorePoint};
+use crate::store::reference_store::StoreId;
+use history::{Key, quoted};
+use sim_model::internal::{BackupKey, ClusterListing, ClusterProcedure, ClusterResult};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// What clients had seen of each store when a procedure began.
+pub struct ProcedureStart(BTreeMap<StoreId, StorePoint>);
+
+#[doc(hidden)]
+impl Oracles {
+    /// The shards that some group serves now.
+    pub fn served_shards(&self) -> BTreeSet<u32> {
+        let stores = self.replies.iter().flat_map(|replies| replies.stores());
+        let served = stores.filter_map(|(id, store)| match id {
+            StoreId::Shard(shard) => store.owner().map(|_| *shard),
+            StoreId::Group(_) => None,
+        });
+        served.collect()
+    }
+
+    pub fn procedure_began(&mut self, procedure: &ClusterProcedure) -> ProcedureStart {
+        if *procedure == ClusterProcedure::Restore {
+            self.expiry.first_restore.get_or_insert(self.stamp.at);
+        }
+        ProcedureStart(self.replies.as_ref().map(|it| it.acknowledged_points()).unwrap_or_default())
+    }
+
+    /// Checks the keys that a successful backup has saved, or that a restore has written.
+    ///
+    /// # Errors
+    /// The first difference from the reference store.
+    pub fn check_contents(
+        &self,
+        procedure: &ClusterProcedure,
+        start: &ProcedureStart,
+        result: &ClusterResult,
+    ) -> Result<(), String> {
+        match result {
+            ClusterResult::Saved { missing, .. }
+                if !missing.is_empty()
+                    && *procedure == (ClusterProcedure::Backup { partial: false }) =>
+            {
+                Err(format!("it lacks {} shards", missing.len()))
+            }
+            ClusterResult::Saved { keys, missing, .. } => self.check_backup(start, keys, missing),
+            ClusterResult::Restored { saved, found, prefix, .. } => {
+                self.check_restore(prefix, saved, found)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn check_backup(
+        &self,
+        start: &ProcedureStart,
+        keys: &[BackupKey],
+        missing: &BTreeSet<u32>,
+    ) -> Result<(), String> {
+        let Some(replies) = &self.replies else { return Ok(()) };
+        let mut by_store = BTreeMap::<StoreId, BTreeMap<&Key, &BackupKey>>::new();
+        for saved in keys {
+            let of_store = by_store.entry(replies.store_of(&saved.key, 1)).or_default();
+            if of_store.insert(&saved.key, saved).is_some() {
+                return Err(format!("it has {} twice", quoted(&saved.key)));
+            }
+        }
+        for (id, store) in replies.stores() {
+            if matches!(id, StoreId::Shard(shard) if missing.contains(shard)) {
+                continue;
+            }
+            let saved = by_store.remove(id).unwrap_or_default();
+            let points = store.reference.points_since(start.0.get(id).copied().unwrap_or_default());
+            let differences_at = |at: &StorePoint| differences(&store.reference, *at, &saved);
+            if points.iter().rev().all(|at| !differences_at(at).is_empty()) {
+                let fewest = points.iter().map(differences_at).min_by_key(Vec::len);
+                return Err(format!("it {}", fewest.unwrap_or_default()[0]));
+            }
+        }
+        match by_store.into_keys().next() {
+            Some(id) => {
+                Err(format!("it has keys of {id}, which it reports as missing or never existed"))
+            }
+            None => Ok(()),
+        }
+    }
+
+    fn check_restore(
+        &self,
+        prefix: &str,
+        saved: &[BackupKey],
+        found: &ClusterListing,
+    ) -> Result<(), String> {
+        let Some(replies) = &self.replies else { return Ok(()) };
+        let mut found = BTreeMap::from_iter(found.iter().cloned());
+        for key in saved {
+            let name = Key::from([prefix.as_bytes(), &key.key].concat());
+            let store = replies.stores().get(&replies.store_of(&name, 1));
+            let written = store.and_then(|store| store.reference.first_saved_key(&name));
+            // A TTL of 0 would delete the key at once.
+            let wanted =
+                BackupKey { ttl_millis: key.ttl_millis.map(|it| it.max(1)), ..key.clone() };
+            if let Some(difference) = difference(Some(&wanted), written.as_ref()) {
+                return Err(format!("the store {difference}"));
+            }
+            if found.remove(&key.key).is_none_or(|it| it != key.value) && key.ttl_millis.is_none() {
+                return Err(format!(
+                    "a scan does not find the saved value of {}",
+                    quoted(&key.key)
+                ));
+            }
+        }
+        match found.first_key_value() {
+            Some((key, _)) => Err(format!("a scan finds {}, which the backup lacks", quoted(key))),
+            None => Ok(()),
+        }
+    }
+}
+
+fn differences(
+    reference: &ReferenceMap,
+    at: StorePoint,
+    saved: &BTreeMap<&Key, &BackupKey>,
+) -> Vec<String> {
+    let everything = Key::new();
+    let present = reference.scan(&everything, at).map(|(key, _)| key);
+    let keys = BTreeSet::from_iter(present.chain(saved.keys().copied()));
+    let of_key = |key| difference(reference.saved_key(key, at).as_ref(), saved.get(key).copied());
+    keys.into_iter().filter_map(of_key).collect()
+}
+
+/// Completes a sentence whose subject holds the `actual` key.
+fn difference(wanted: Option<&BackupKey>, actual: Option<&BackupKey>) -> Option<String> {
+    let key = quoted(&wanted.or(actual)?.key);
+    let Some(wanted) = wanted else { return Some(format!("has {key}, which does not exist")) };
+    let Some(actual) = actual else { return Some(format!("lacks {key}")) };
+    let ttl =
+        |it: &BackupKey| it.ttl_millis.map_or("no TTL".into(), |it| format!("a TTL of {it} ms"));
+    let (has, instead) = if actual.value != wanted.value {
+        (format!("the value {}", quoted(&actual.value)), quoted(&wanted.value))
+    } else if actual.flags != wanted.flags {
+        (format!("the flags {}", actual.flags), wanted.flags.to_string())
+    } else if actual.ttl_millis != wanted.ttl_millis {
+        (ttl(actual), ttl(wanted))
+    } else {
+        return None;
+    };
+    Some(format!("has {key} with {has} instead of {instead}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_field_of_a_key_is_compared() {
+        let key = BackupKey { key: "k".into(), value: "v".into(), flags: 1, ttl_millis: Some(5) };
+        assert_eq!(difference(Some(&key), Some(&key)), None);
+        for (actual, words) in [
+            (None, "lacks"),
+            (Some(BackupKey { value: "w".into(), ..key.clone() }), "with the value"),
+            (Some(BackupKey { flags: 0, ..key.clone() }), "the flags 0 instead of 1"),
+            (
+                Some(BackupKey { ttl_millis: None, ..key.clone() }),
+                "no TTL instead of a TTL of 5 ms",
+            ),
+        ] {
+            assert!(difference(Some(&key), actual.as_ref()).unwrap().contains(words), "{words}");
+        }
+        assert!(difference(None, Some(&key)).unwrap().ends_with("which does not exist"));
+    }
+}

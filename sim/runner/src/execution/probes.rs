@@ -1,0 +1,75 @@
+//! The operations that the strict ending asks of the clients of a run.
+
+use labrpc::{Time, lock};
+use sim_model::plan::KvOp;
+use std::collections::{BTreeMap, VecDeque};
+use std::future::poll_fn;
+use std::sync::Mutex;
+use std::task::{Poll, Waker};
+
+#[derive(Clone)]
+pub(crate) struct Probe {
+    pub op: KvOp,
+    /// Whether the client repeats the operation until it succeeds.
+    pub must_succeed: bool,
+}
+
+#[derive(Default)]
+struct ClientProbes {
+    /// The client works on the first one.
+    queue: VecDeque<Probe>,
+    /// When it began to work on that one. `None` before its first probe.
+    since: Option<Time>,
+    idle: Option<Waker>,
+}
+
+/// The probes of each client, by its number.
+#[derive(Default)]
+pub(crate) struct Probes(Mutex<BTreeMap<u32, ClientProbes>>);
+
+impl Probes {
+    /// Gives new probes to a client that has finished its earlier ones.
+    pub(crate) fn assign(&self, client: u32, probes: Vec<Probe>, now: Time) {
+        let mut all = lock(&self.0);
+        let own = all.entry(client).or_default();
+        own.queue = probes.into();
+        own.since = Some(now);
+        own.idle.take().into_iter().for_each(Waker::wake);
+    }
+
+    /// Whether this client has left its workload behind, and runs only probes.
+    pub(crate) fn have_begun(&self, client: u32) -> bool {
+        lock(&self.0).get(&client).is_some_and(|own| own.since.is_some())
+    }
+
+    /// Whether the client works on a probe that may fail.
+    pub(crate) fn is_optional(&self, client: u32) -> bool {
+        let all = lock(&self.0);
+        all.get(&client).and_then(|own| own.queue.front()).is_some_and(|it| !it.must_succeed)
+    }
+
+    /// Waits until the client has a probe. The probe stays until it is [finished](Self::finish).
+    pub(crate) async fn current(&self, client: u32) -> Probe {
+        poll_fn(|context| {
+            let mut all = lock(&self.0);
+            let own = all.entry(client).or_default();
+            own.idle = own.queue.is_empty().then(|| context.waker().clone());
+            own.queue.front().cloned().map_or(Poll::Pending, Poll::Ready)
+        })
+        .await
+    }
+
+    pub(crate) fn finish(&self, client: u32, now: Time) {
+        if let Some(own) = lock(&self.0).get_mut(&client) {
+            own.queue.pop_front();
+            own.since = Some(now);
+        }
+    }
+
+    /// The client that has worked on its current probe for the longest time, and since when.
+    pub(crate) fn oldest(&self) -> Option<(Time, u32)> {
+        let all = lock(&self.0);
+        let busy = all.iter().filter(|(_, own)| !own.queue.is_empty());
+        busy.filter_map(|(client, own)| Some((own.since?, *client))).min()
+    }
+}

@@ -1,0 +1,51 @@
+//! Only heartbeats that a leader sends after a read has begun may confirm that read (thesis 6.4).
+//!
+//! A leader that breaks this rule returns stale data only if it was replaced at just that moment.
+//! So the check follows the messages instead of waiting for that damage.
+
+use labrpc::sim::{NodeSet, Packet};
+use labrpc::{NodeId, Time};
+use sim_model::system::MessageSummary;
+use std::collections::BTreeMap;
+
+#[derive(Default)]
+pub(super) struct Confirmations {
+    /// By leader and follower: when the newest request that the follower has received was sent.
+    received: BTreeMap<(NodeId, NodeId), Time>,
+    /// The same time for each reply that is on its way, by the number of its packet.
+    replies: BTreeMap<u64, Time>,
+    /// The same time for the replies that the leader has received.
+    confirmed: BTreeMap<(NodeId, NodeId), Time>,
+}
+
+fn is_reply(message: Option<&MessageSummary>) -> bool {
+    matches!(message, Some(MessageSummary::AppendReply { .. }))
+}
+
+impl Confirmations {
+    pub(super) fn sent(&mut self, packet: &Packet, message: Option<&MessageSummary>) {
+        if is_reply(message)
+            && let Some(received) = self.received.get(&(packet.to, packet.from))
+        {
+            self.replies.insert(packet.number, *received);
+        }
+    }
+
+    pub(super) fn delivered(&mut self, packet: &Packet, message: Option<&MessageSummary>) {
+        if let Some(MessageSummary::Append { .. }) = message {
+            let newest = self.received.entry((packet.from, packet.to)).or_default();
+            *newest = packet.sent.max(*newest);
+        } else if let Some(asked) = self.replies.remove(&packet.number) {
+            let newest = self.confirmed.entry((packet.to, packet.from)).or_default();
+            *newest = asked.max(*newest);
+        }
+    }
+
+    /// The leader itself, and the followers that may have answered a request that it sent at this
+    /// time or later.
+    pub(super) fn since(&self, leader: NodeId, began: Time) -> NodeSet {
+        let recent =
+            self.confirmed.iter().filter(|((to, _), asked)| *to == leader && **asked >= began);
+        recent.map(|((_, follower), _)| *follower).chain([leader]).collect()
+    }
+}
