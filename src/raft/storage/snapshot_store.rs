@@ -101,7 +101,7 @@ pub(crate) struct Backlog(pub u64);
 impl Backlog {
     /// The term of a leader's message of this size, if the disk has no space for its content.
     /// If only the entries up to a new leader's no-op fit, removes the others from the message.
-    pub fn lacks_space(
+    pub(crate) fn lacks_space(
         &mut self,
         store: &mut dyn SnapshotStore,
         message: &mut Message,
@@ -162,7 +162,11 @@ pub(crate) struct WholeSnapshots {
 
 impl WholeSnapshots {
     /// `contents` has the snapshot on the disk, if there is one.
-    pub fn new(config: Config, files: Snapshots, contents: BTreeMap<EntryId, Bytes>) -> Self {
+    pub(crate) fn new(
+        config: Config,
+        files: Snapshots,
+        contents: BTreeMap<EntryId, Bytes>,
+    ) -> Self {
         WholeSnapshots {
             config,
             files,
