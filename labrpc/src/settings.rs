@@ -156,6 +156,10 @@ settings! {
         "share of the first requests for a checkpoint that find its export expired, in ppm";
     FORGOTTEN_LEADERS = "forgotten_leaders", 0..=1_000_000,
         "share of the requests that a clerk first sends to the wrong server, in ppm";
+    REPEATED_REQUESTS = "repeated_requests", 0..=1_000_000,
+        "share of the replies after which a clerk sends one of its old commands again, in ppm";
+    RING_CLOCK_STEP_NANOS = "ring_clock_step_nanos", 1..=10_000_000_000,
+        "resolution of the clocks for last-writer-wins; a coarse one makes timestamps equal";
     RING_INPUTS = "ring_inputs", 1..=64,
         "messages, and requests, that a node of a ring takes at once";
     RING_LISTED_KEYS = "ring_listed_keys", 0..=16,

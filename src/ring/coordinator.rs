@@ -119,6 +119,8 @@ impl RingNode {
     fn next_timestamp(&mut self, seen: u64) -> u64 {
         let physical = (self.now + self.config.clock_offset).nanos();
         let physical = self.wall_clock.unwrap_or(physical);
+        let step = settings::RING_CLOCK_STEP_NANOS.get(&self.tuning).unwrap_or(1);
+        let physical = physical - physical % step;
         self.clock = physical.max(self.clock + 1);
         if bug!(self, LwwBySkewedClock) { physical } else { self.clock.max(seen.saturating_add(1)) }
     }

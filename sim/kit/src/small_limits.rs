@@ -60,6 +60,7 @@ const RARE_DECISIONS: LimitRanges = &[
     (settings::RESTARTED_MIGRATIONS.name, 20_000, 200_000),
     (settings::EXPIRED_EXPORTS.name, 20_000, 200_000),
     (settings::FORGOTTEN_LEADERS.name, 20_000, 300_000),
+    (settings::REPEATED_REQUESTS.name, 100_000, 800_000),
 ];
 
 /// The seeds before this one keep the limits of real nodes.
@@ -136,7 +137,8 @@ pub fn vary_engine(builder: &mut PlanBuilder, plan: &Plan) {
     }
 }
 
-/// For some seeds, lowers the limits or narrows the links of a plan that has all its other faults.
+/// For some seeds, gives small limits, narrow links or rare decisions to a plan that has all its
+/// other faults.
 pub fn add_to_some(builder: &mut PlanBuilder, plan: &mut Plan) {
     if builder.seed < FIRST_SEED || builder.focus != FocusChoice::BySeed {
         return;
@@ -149,5 +151,8 @@ pub fn add_to_some(builder: &mut PlanBuilder, plan: &mut Plan) {
         let rate = *plan.net.bandwidth.get_or_insert(size_between(&mut rng, 250_000, 2_500_000));
         builder.spec.set(settings::LINK_QUEUE_BYTES.name, size_between(&mut rng, 200, 16_000));
         plan.sampled.push(format!("links of {rate} bytes/s with short queues"));
+    }
+    if builder.separate_rng("rare decisions").chance(200_000) {
+        make_rare_decisions_frequent(builder);
     }
 }

@@ -2,8 +2,8 @@
 
 use super::losses::{sample_losses, sample_storage};
 use super::story::{SLOPPY, ring_plan};
-use labrpc::Rng;
 use labrpc::sim::{DurationRange, SimDuration};
+use labrpc::{Rng, settings};
 use sim_kit::builder::{PlanBuilder, unreliable_network};
 use sim_kit::dsl::{ScriptSteps, idle_client};
 use sim_kit::faults;
@@ -163,9 +163,21 @@ fn swarm(builder: &mut PlanBuilder) -> Plan {
         lose_disk(rng, &mut plan);
     }
     sample_losses(builder, &mut plan);
+    coarsen_clocks(builder, &plan);
     small_limits::add_to_some(builder, &mut plan);
     plan.sleep(DURATION);
     plan
+}
+
+/// Real clocks seldom give two writes the same timestamp, so most runs with last-writer-wins get
+/// coarse ones.
+fn coarsen_clocks(builder: &mut PlanBuilder, plan: &Plan) {
+    let mut rng = builder.separate_rng("coarse clocks");
+    let is_lww = |op: &KvOp| matches!(op, KvOp::Put { key, .. } if key.starts_with(LWW_PREFIX));
+    let name = settings::RING_CLOCK_STEP_NANOS.name;
+    if plan.service_ops().into_iter().any(is_lww) && builder.supports(name) && rng.chance(700_000) {
+        builder.spec.set(name, rng.in_range(1..=20) * 100_000_000);
+    }
 }
 
 pub(super) fn sample_quorums(rng: &mut Rng, n: u32) -> RingQuorums {
