@@ -8,6 +8,13 @@ named_bugs! {
         difficulty: (Medium, because "the disk must hang for longer than any timeout"),
         rule: "this program: a majority with working disks serves reads and writes",
     }
+    /// A clerk gives each attempt the same time, which is too short for a leader with a slow disk.
+    CLERK_NEVER_WAITS_LONGER = "clerk-never-waits-longer" {
+        suite: "kvraft",
+        layer: Persistence,
+        difficulty: (Medium, because "the disk must be slow, but too fast for a handover"),
+        rule: "this program: a majority with working disks serves reads and writes",
+    }
     /// A starting server syncs its log, and takes all that it has read for durable. But after a
     /// failed sync, the last records are only in the cache.
     CACHED_LOG_TRUSTED = "cached-log-trusted" {

@@ -6,7 +6,9 @@
 
 mod bugs;
 mod large_request;
+mod old_commands;
 pub(crate) mod out_of_space;
+mod patience;
 
 use super::bugs::{Bug, bug};
 use super::machine::{StateMachine, TooLarge};
@@ -16,7 +18,8 @@ use super::sessions::SessionId;
 use crate::compat::out_of_space::decode_response;
 use crate::pacing::{LARGE_MESSAGE, await_reply};
 use bytes::Bytes;
-use labrpc::{Env, Event, Index, NodeId, Time, settings};
+use labrpc::{Env, Event, Index, Kind, NodeId, Time, settings};
+use patience::LeaderPatience;
 use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,9 +29,6 @@ pub use crate::compat::api::items::rsm_clerk::*;
 
 /// The longest back-off, as a multiple of the first.
 pub const MAX_BACKOFF_FACTOR: u32 = 8;
-
-/// After a server has been busy for this long, a clerk asks another one who leads.
-const BUSY_PATIENCE: Duration = Duration::from_millis(500);
 
 /// After this many queries to replicas, a clerk chooses a new replica. So a server that was down
 /// gets its share of the load again.
@@ -40,7 +40,7 @@ pub struct RetryPolicy {
     /// The time for a whole operation, including all retries. The last pause may end later.
     pub deadline: Duration,
     /// The time for one request to one server. A clerk waits longer while a large request or reply
-    /// is on its way.
+    /// is on its way, and for a leader that has repeatedly been too slow.
     pub attempt_timeout: Duration,
     /// The pause after all servers have failed once. It doubles with every further round, up to
     /// [`MAX_BACKOFF_FACTOR`] times this value. Otherwise many clients would overload the servers
@@ -118,6 +118,8 @@ pub struct ServiceClerk<M: StateMachine> {
     leader: usize,
     /// The last leader that a server has named, but that the list lacks.
     pub(crate) unlisted_leader: Option<NodeId>,
+    patience: LeaderPatience,
+    old_commands: Vec<(Kind, Bytes)>,
     /// The server that answered the last attempt, and when that attempt began.
     last_answered: Option<(NodeId, Time)>,
     /// The server that answered the last [`Request::ReplicaQuery`].
@@ -163,6 +165,8 @@ impl<M: StateMachine> ServiceClerk<M> {
             config,
             leader: 0,
             unlisted_leader: None,
+            patience: LeaderPatience::default(),
+            old_commands: Vec::new(),
             last_answered: None,
             session: None,
             seq: 0,
@@ -283,6 +287,7 @@ impl<M: StateMachine> ServiceClerk<M> {
     /// Sends the next request to a server other than the presumed leader. The same server gets the
     /// next query to a replica.
     pub fn skip_leader(&mut self) {
+        self.pass_over(self.presumed_leader());
         self.select_server(None);
         self.replica = self.presumed_leader();
     }
@@ -371,29 +376,31 @@ impl<M: StateMachine> ServiceClerk<M> {
         // The request is encoded once, so every retry has the same session and sequence number.
         let body = encoded(request, self.last_size + self.last_size / 2);
         self.last_size = body.len().min(64 << 10);
-        let is_large =
-            body.len() as u64 >= LARGE_MESSAGE && !matches!(request, Request::ReplicaQuery { .. });
+        let needs_leader = !matches!(request, Request::ReplicaQuery { .. });
+        let is_large = body.len() as u64 >= LARGE_MESSAGE && needs_leader;
         // After the first attempt the outcome is unknown, even if all servers reject the request:
         // the network may deliver a duplicate to a server that leads by then.
         let mut was_sent = false;
         let mut failed_servers = 0;
         let mut backoff_factor = 1;
-        // The servers that gave no valid response in this round. Other servers may still name one
-        // of them as the leader, and a removed server may do so for a long time.
-        let mut silent_servers = Vec::new();
-        let mut busy_since = None;
         loop {
             let now = self.env.now();
             if now >= deadline {
                 return Err(if was_sent { Failure::Unknown } else { Failure::Unavailable });
             }
-            let until = deadline.min(now + self.config.attempt_timeout);
             self.refresh_servers();
             let body = body.clone();
             bug!(self, RetryNewSeq => let body = self.renumber(request, was_sent).unwrap_or(body));
             let server = self.presumed_leader();
+            let usual = self.config.attempt_timeout;
+            let until = deadline.min(now + usual);
+            let longer = self.patience.time_for(server, usual).filter(|_| needs_leader);
+            bug!(self, EachRetryIsLogged => let longer = None::<Duration>);
             let response = if is_large {
                 Box::pin(self.attempt_large((kind, body), end, &mut was_sent)).await
+            } else if let Some(longer) = longer {
+                was_sent = true;
+                Box::pin(self.attempt_at_slow_leader((kind, body), end.min(now + longer))).await
             } else {
                 was_sent = true;
                 let size = body.len();
@@ -401,25 +408,25 @@ impl<M: StateMachine> ServiceClerk<M> {
                 let reply = await_reply(&self.env, &mut call, server, end).await;
                 reply.and_then(|bytes| decode_response(&bytes, size))
             };
-            busy_since = busy_since.filter(|_| matches!(response, Some(Response::Busy)));
+            self.patience.note_attempt(server);
             let hint = match response {
                 Some(Response::NotLeader(hint) | Response::Unknown(hint)) => {
-                    hint.filter(|leader| !silent_servers.contains(leader))
+                    self.patience.weigh_hint(hint, &self.env.tuning())
                 }
-                Some(Response::Busy) => {
-                    self.env.sleep(self.config.backoff).await;
-                    // A leader that is cut off stays busy, while the others elect a new one.
-                    let since = busy_since.take().unwrap_or(now);
-                    let stays = self.env.now().since(since) < BUSY_PATIENCE;
-                    busy_since = stays.then_some(since);
-                    stays.then_some(server)
-                }
+                Some(Response::Busy) => self.wait_for_busy(server, now).await,
                 // No response, or an invalid one.
                 None | Some(Response::Malformed) => {
-                    silent_servers.push(server);
+                    self.pass_over(server);
+                    if self.env.now() >= until {
+                        self.patience.note_timeout(server);
+                    }
                     None
                 }
                 Some(response) => {
+                    self.patience.note_response(self.env.now().since(now) <= usual);
+                    if settings::REPEATED_REQUESTS.happens(&self.env) {
+                        self.repeat_old_command(server, request);
+                    }
                     self.last_answered = Some((server, now));
                     self.note_refusal(&response);
                     return Ok(response);
@@ -431,9 +438,23 @@ impl<M: StateMachine> ServiceClerk<M> {
             if failed_servers % self.servers.len() == 0 {
                 self.env.sleep(self.config.backoff * backoff_factor).await;
                 backoff_factor = (backoff_factor * 2).min(MAX_BACKOFF_FACTOR);
-                silent_servers.clear();
             }
         }
+    }
+
+    /// Pauses after an attempt that began at this time. Returns the server, if it gets another.
+    async fn wait_for_busy(&mut self, server: NodeId, began: Time) -> Option<NodeId> {
+        self.env.sleep(self.config.backoff).await;
+        let stays = self.patience.stays_with_busy(server, began, self.env.now());
+        if !stays {
+            self.pass_over(server);
+        }
+        stays.then_some(server)
+    }
+
+    /// Ignores hints that name this server, until each of the others could have been asked.
+    fn pass_over(&mut self, server: NodeId) {
+        self.patience.pass_over(server, self.servers.len() - 1);
     }
 
     /// Adopts a change to the shared list of servers.

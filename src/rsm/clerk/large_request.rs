@@ -28,13 +28,24 @@ impl<M: StateMachine> ServiceClerk<M> {
         was_sent: &mut bool,
     ) -> Option<FinalResponse<M>> {
         if self.should_probe_first(body.len() as u64) {
-            match self.call_with_probes(EXPORT, probe_body(), end).await? {
+            match self.call_with_probes((EXPORT, probe_body()), &self.servers, end).await? {
                 Response::Committed(_) => {}
                 refusal => return Some(refusal),
             }
         }
         *was_sent = true;
-        self.call_with_probes(kind, body, end).await
+        self.call_with_probes((kind, body), &self.servers, end).await
+    }
+
+    /// One attempt at a leader that is slow. It gets no probes, because they would add to its load.
+    pub(super) async fn attempt_at_slow_leader(
+        &self,
+        request: (Kind, Bytes),
+        end: Time,
+    ) -> Option<FinalResponse<M>> {
+        let leader = self.presumed_leader();
+        let others = Vec::from_iter(self.servers.iter().copied().filter(|it| *it != leader));
+        self.call_with_probes(request, &others, end).await
     }
 
     /// A probe costs a commit. That is worth it if the server has not answered the last request,
@@ -47,10 +58,11 @@ impl<M: StateMachine> ServiceClerk<M> {
         })
     }
 
+    /// Waits for the reply until `end`, or until no other server names this one as its leader.
     async fn call_with_probes(
         &self,
-        kind: Kind,
-        body: Bytes,
+        (kind, body): (Kind, Bytes),
+        probed: &[NodeId],
         end: Time,
     ) -> Option<FinalResponse<M>> {
         let env = &self.env;
@@ -81,7 +93,7 @@ impl<M: StateMachine> ServiceClerk<M> {
                 Either::Left(Ok(reply)) => return decode_response(&reply, size),
                 Either::Left(Err(_)) if env.now() >= give_up => break None,
                 Either::Left(Err(_)) => {
-                    probes.extend(self.servers.iter().map(|server| self.probe(*server, end)));
+                    probes.extend(probed.iter().map(|server| self.probe(*server, end)));
                     call.reset(after(timeout));
                 }
                 Either::Right((from, response)) => match response {

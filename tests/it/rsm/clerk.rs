@@ -99,6 +99,28 @@ fn a_response_determines_which_server_a_clerk_asks_next_and_when() {
     }
 }
 
+/// Server 1 is cut off together with server 2, which still names it as the leader.
+#[test]
+fn a_clerk_gets_past_a_silent_or_busy_leader_even_if_that_takes_several_requests() {
+    for response in [None, Some(Response::Busy)] {
+        simulate(move |lab| async move {
+            let servers = ScriptedServers::start(&lab).await;
+            let mut clerk = servers.clerk();
+            // Each of these requests has time for one attempt.
+            clerk.set_retry_policy(RetryPolicy { deadline: ms(50), backoff: ms(300), ..POLICY });
+            let attempts = if response.is_some() { 2 } else { 1 };
+            for _ in 0..attempts {
+                servers.will_respond([response.clone()]);
+                assert_eq!(clerk.query(SumQuery::Total).await, Err(Failure::Unknown));
+                assert_eq!(servers.take_asked(), [1], "{response:?}");
+            }
+            servers.will_respond([not_leader(1)]);
+            clerk.query(SumQuery::Total).await.unwrap();
+            assert_eq!(servers.take_asked(), [2, 3], "{response:?}");
+        });
+    }
+}
+
 #[test]
 fn the_pause_after_each_round_of_failures_doubles_up_to_a_limit() {
     simulate(|lab| async move {
