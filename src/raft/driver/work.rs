@@ -56,6 +56,10 @@ impl Driver {
         if self.has_old_snapshots {
             self.release_old_snapshots();
         }
+        let state = &mut self.raft.volatile;
+        if let Some(partial) = state.incoming.take_if(|it| it.last.index <= state.commit_index) {
+            self.snapshots.abandon_incoming(partial.last);
+        }
     }
 
     /// An idle server writes no further snapshot, and would keep the space of the old ones.

@@ -34,6 +34,10 @@ pub trait SnapshotStore: Send {
     /// The core needs no snapshot before this one any more.
     fn release_before(&mut self, _last: EntryId) {}
 
+    /// The log has caught up with this snapshot, so its remaining chunks will not be accepted.
+    #[doc(hidden)]
+    fn abandon_incoming(&mut self, _last: EntryId) {}
+
     /// Whether the disk has space for this many more bytes of log. The driver then writes them.
     /// The disk may not show the `unwritten` bytes yet, which it has taken before.
     #[doc(hidden)]

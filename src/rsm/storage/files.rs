@@ -386,16 +386,21 @@ impl Files {
         names.iter().filter(|name| is_obsolete(name)).try_for_each(|name| self.disk.remove(name))
     }
 
-    /// The log has recorded a checkpoint: removes older snapshots, whole or partial.
-    pub fn remove_snapshots_before(&mut self, last: EntryId) -> Result<(), DiskError> {
-        let is_overtaken = self.receiving.take_if(|it| it.last.index <= last.index).is_some();
-        self.remove(|name| {
-            SnapshotId::parse(name).is_some_and(|SnapshotId(index, _)| index < last.index.0)
-                || is_overtaken && name == INCOMING
-        })?;
-        if is_overtaken {
+    /// Removes the snapshot that is being received, unless it reaches beyond this entry.
+    pub(super) fn remove_incoming_up_to(&mut self, last: EntryId) -> Result<(), DiskError> {
+        if self.receiving.take_if(|it| it.last.index <= last.index).is_some() {
+            self.remove(|name| name == INCOMING)?;
             self.room.set_received(0);
         }
+        Ok(())
+    }
+
+    /// The log has recorded a checkpoint: removes older snapshots, whole or partial.
+    pub fn remove_snapshots_before(&mut self, last: EntryId) -> Result<(), DiskError> {
+        self.remove_incoming_up_to(last)?;
+        self.remove(|name| {
+            SnapshotId::parse(name).is_some_and(|SnapshotId(index, _)| index < last.index.0)
+        })?;
         self.room.release(last.index);
         // Raft may just have removed an old log. With the disk engine, nothing else would make that
         // durable.

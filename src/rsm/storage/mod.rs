@@ -70,6 +70,8 @@ pub struct Storage {
 struct KeptCheckpoints {
     /// The checkpoints that Raft needs, and newer ones.
     stored: BTreeMap<EntryId, Arc<Stored>>,
+    /// Raft needs no checkpoint before this index any more.
+    released_before: Index,
     /// The checkpoint at which the durable log begins.
     recorded: Option<(SnapshotMeta, Arc<Stored>)>,
     /// The checkpoints that Raft has delivered, until the service restores them.
@@ -375,10 +377,14 @@ fn transfer_time(bytes: u64, rate: u64) -> Duration {
     Duration::from_nanos(bytes.saturating_mul(1_000_000_000) / rate.max(1))
 }
 
-/// Keeps a new checkpoint for Raft.
+/// Keeps a new checkpoint for Raft, unless a received snapshot has overtaken it meanwhile.
 fn keep(shared: &Mutex<KeptCheckpoints>, stored: Stored) -> Arc<Stored> {
     let stored = Arc::new(stored);
-    lock(shared).stored.insert(stored.last(), stored.clone());
+    let mut shared = lock(shared);
+    if stored.last().index >= shared.released_before {
+        shared.stored.insert(stored.last(), stored.clone());
+    }
+    drop(shared);
     stored
 }
 
@@ -456,7 +462,12 @@ impl SnapshotStore for Storage {
         PersistSteps { before, after: after.boxed() }
     }
 
+    fn abandon_incoming(&mut self, last: EntryId) {
+        self.spawn(move |files| Ok(files.remove_incoming_up_to(last)?));
+    }
+
     fn release_before(&mut self, last: EntryId) {
+        lock(&self.shared).released_before = last.index;
         let take = || {
             let stored = &mut lock(&self.shared).stored;
             stored.first_entry().filter(|it| it.key().index < last.index).map(|it| it.remove())
