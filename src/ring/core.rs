@@ -88,6 +88,8 @@ pub struct RingNode {
     pub(super) clock: u64,
     /// See [`RingNode::set_wall_clock`]. In nanoseconds.
     pub(super) wall_clock: Option<u64>,
+    /// Whether the disk lacks the space even for small records.
+    pub(super) is_log_full: bool,
 
     pub(super) handoffs: HandoffWindow,
     /// The members that have sent all keys for the move of this node, in the current view.
@@ -152,6 +154,7 @@ impl RingNode {
             tickets: BTreeMap::new(),
             clock: 0,
             wall_clock: None,
+            is_log_full: false,
             handoffs: HandoffWindow::new(&tuning),
             drained: BTreeSet::new(),
             generations: BTreeMap::from([(config.me, first_id)]),
@@ -425,7 +428,13 @@ impl RingNode {
         let absent = Object::default();
         let before = stored.as_ref().map_or(&absent, |stored| &stored.object);
         let mut object = before.clone();
-        Versioning { config: &self.config, key }.merge(&mut object, other);
+        let versioning = Versioning { config: &self.config, key };
+        versioning.merge(&mut object, other);
+        if crate::gauge::are_checked(&self.tuning) {
+            let mut reversed = other.clone();
+            versioning.merge(&mut reversed, before);
+            assert!(object == reversed, "the result of a merge depends on the order of its copies");
+        }
         if object != *before {
             self.put(key, object, None);
         }

@@ -185,16 +185,12 @@ impl RingDriver {
             copies: self.storage.copies_of_records(),
         });
         match input {
-            DriverInput::Alarm => node.step(now, RingInput::Alarm),
-            DriverInput::Durable => node.step(now, RingInput::Durable),
-            DriverInput::Packet(from, packet) => {
-                packet.stamps.iter().for_each(|(of, stamp)| node.learn_stamp(*of, *stamp));
-                for envelope in packet.into_envelopes() {
-                    if door.as_ref().is_none_or(|door| door.admits(node, from, &envelope)) {
-                        node.step(now, RingInput::Message(from, envelope));
-                    }
-                }
+            DriverInput::Alarm => {
+                node.is_log_full = !room.can_log();
+                node.step(now, RingInput::Alarm);
             }
+            DriverInput::Durable => node.step(now, RingInput::Durable),
+            DriverInput::Packet(from, packet) => receive(node, now, door, (from, packet)),
             DriverInput::Request(request, decoded) => {
                 match door.and_then(|door| door.turn_away(node, &decoded)) {
                     Some(answer) => self.answers.extend(answer.map(|answer| (request, answer))),
@@ -251,5 +247,34 @@ fn log_transfers(env: &Env, node: &RingNode, logs: &mut BTreeMap<NodeId, Transfe
     for peer in Vec::from_iter(logs.keys().copied().filter(has_ended)) {
         let end = if node.is_dead(peer) { TransferLog::abandon } else { TransferLog::finish };
         logs.remove(&peer).into_iter().for_each(|log| end(log, env));
+    }
+}
+
+/// Lets the node handle as much of a packet as its disk has space for.
+fn receive(
+    node: &mut RingNode,
+    now: Time,
+    door: Option<Doorkeeper<'_>>,
+    (from, packet): (NodeId, RingPacket),
+) {
+    let keeps_stamps = door.as_ref().is_none_or(|it| it.fits(node, &packet.stamps));
+    for &(of, stamp) in &packet.stamps {
+        if keeps_stamps || of == node.config.me {
+            node.learn_stamp(of, stamp);
+        }
+    }
+    let unkept = (!keeps_stamps).then(|| (packet.stamps.clone(), node.view.table().clone()));
+    for envelope in packet.into_envelopes() {
+        // No collection of tombstones may advance without its stamps.
+        if !keeps_stamps && envelope.kind() == kind::COLLECT {
+            continue;
+        }
+        if door.as_ref().is_none_or(|door| door.admits(node, from, &envelope)) {
+            node.step(now, RingInput::Message(from, envelope));
+        }
+    }
+    // A member that returns needs its stamp, and the table is logged in any case.
+    if let Some((stamps, _)) = unkept.filter(|(_, old)| old != node.view.table()) {
+        stamps.into_iter().for_each(|(of, stamp)| node.learn_stamp(of, stamp));
     }
 }

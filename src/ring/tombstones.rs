@@ -95,7 +95,8 @@ impl RingNode {
             if self.collection.is_some() {
                 self.collection_halvings = MAX_HALVINGS.min(self.collection_halvings + 2);
             }
-            self.collection = self.new_collection();
+            // Each collection logs a stamp, even if it then fails.
+            self.collection = if self.is_log_full { None } else { self.new_collection() };
         }
         self.ask_members();
     }

@@ -98,6 +98,8 @@ const KEPT: &[(&str, Proof)] = &[
     ("join-waits-for-full-nodes", Proof::Bug("move-waits-for-hints", "availability")),
     ("full-home-does-not-confirm-its-copy", Proof::Bug("full-node-drops-known-copy", "room-kept")),
     ("leader-with-a-hung-disk", Proof::Bug("hung-leader-stays", "service")),
+    ("leader-with-a-slow-disk", Proof::Bug("clerk-never-waits-longer", "service")),
+    ("stamps-fill-a-full-disk", Proof::Order("is nearly full", "collect")),
     ("handover-to-a-full-server", Proof::Bug("handover-trusts-old-reports", "service")),
     ("election-on-full-disks", Proof::Bug("full-follower-refuses-noop", "service")),
     ("followers-regain-free-space", Proof::Bug("full-disk-remembered", "service")),

@@ -9,12 +9,15 @@ use crate::ring::RingNode;
 use crate::ring::message::{Envelope, RingMessage, RingReply, RingRequest, StoreReason};
 use crate::ring::packet::{ClerkAnswer, ClerkRequest};
 use crate::ring::proxy::Requester;
+use crate::ring::stamps::DiskStamp;
 use crate::ring::{CausalContext, Object, RingError, WriteRequest};
 use crate::rsm::storage::{Room, cost, data_bytes};
 use labrpc::{Env, NodeId};
 
 /// The log adds at most this many bytes to a record.
 const FRAME_BYTES: u64 = 40;
+/// About what the log needs for the row and the stamp of one member.
+const MEMBER_BYTES: u64 = 40;
 
 /// What a node does with a write.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -46,11 +49,13 @@ impl LogSpace {
         LogSpace { env: env.clone(), room: room.clone() }
     }
 
-    /// A large write must leave some space for the small ones, which are not checked.
+    /// A large write must leave some space for the small ones. Those are checked only when space is
+    /// scarce.
     pub(super) fn fits<'a>(&self, records: impl Iterator<Item = &'a [u8]>) -> bool {
         let bytes: u64 = records.map(|record| record.len() as u64 + FRAME_BYTES).sum();
-        let needed = bytes + self.room.margin / 8;
-        bytes <= self.room.step()
+        let is_small = bytes <= self.room.step();
+        let needed = if is_small { bytes } else { bytes + self.room.margin / 8 };
+        is_small && !self.room.is_scarce()
             || self.env.blocking_disk().free_bytes().is_none_or(|free| free >= needed)
             || bug!(self.env.tuning(), room::LOG_WRITE_IGNORES_FREE_SPACE)
     }
@@ -107,6 +112,14 @@ impl Doorkeeper<'_> {
         let fits = verdict == RoomVerdict::Fits
             || node.store.get(key).is_some_and(|stored| is_known(&stored.object));
         if fits { RoomVerdict::Fits } else { verdict }
+    }
+
+    /// Whether the log can take these stamps. A collection that cannot end begins again and again,
+    /// each time with new stamps, and each new stamp logs the whole table.
+    pub(in crate::ring) fn fits(&self, node: &RingNode, stamps: &[(NodeId, DiskStamp)]) -> bool {
+        let table = &node.stamps.table;
+        !stamps.iter().any(|(of, stamp)| table.get(of) < Some(stamp))
+            || self.room.take(self.copies * MEMBER_BYTES * node.view.table().len() as u64)
     }
 
     /// The answer to a request for which the node has no room. `Some(None)`: the request is a

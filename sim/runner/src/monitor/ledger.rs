@@ -228,8 +228,18 @@ impl RunLedger {
             || self.disk_faults.failed_since_boot().contains(node);
         if self.spec.settings.contains_key(settings::DISK_ROOM_LEFT.name) && !is_excused {
             let check = if why.contains("the disk is full") { "room-kept" } else { "healthy-disk" };
-            self.violate(runner_violation(check, format!("{node} stops: {why}"), self.stamp));
+            if !(why.contains("removed from the ring") && self.may_be_removed(node)) {
+                self.violate(runner_violation(check, format!("{node} stops: {why}"), self.stamp));
+            }
         }
+    }
+
+    /// A node must stop when it learns that an operator has removed it from its ring.
+    fn may_be_removed(&self, node: NodeId) -> bool {
+        use sim_model::internal::{Procedure::Ring, RingProcedure::Remove};
+        let mut commands = self.spec.operators.iter().flat_map(|operator| &operator.commands);
+        commands
+            .any(|it| matches!(&it.run, Ring(Remove { servers, .. }) if servers.contains(&node)))
     }
 
     #[cold]

@@ -79,7 +79,7 @@ impl Filling {
         plan.clients.resize(*BURST_CLIENTS.end() as usize, idle_client(self.servers.clone()));
         let sync_millis = size_between(rng, 4, 40);
         let sync = DurationRange::millis(1, sync_millis);
-        let slow = DiskConditions { sync, ..plan.disk.clone() };
+        let slow = DiskConditions { sync, capacity: Some(self.capacity), ..plan.disk.clone() };
         let full = DiskConditions { capacity: Some(0), ..slow.clone() };
         let key_of = |client| format!("burst{client}");
         for _ in 0..4 {
@@ -93,7 +93,7 @@ impl Filling {
             let who = self.servers.clone().any(rng.in_range(1..=3) as u32);
             plan.act(Action::Disk { who, conditions: full.clone() });
             plan.sleep_millis(rng.in_range(50..=500));
-            plan.act(Action::Disk { who: self.servers.clone(), conditions: plan.disk.clone() });
+            self.resize(plan, self.servers.clone(), self.capacity);
             BURST_CLIENTS.for_each(|client| self.wait(plan, client));
         }
         for key in BURST_CLIENTS.map(key_of) {

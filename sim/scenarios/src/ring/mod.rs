@@ -1,5 +1,6 @@
 //! Scenarios for a ring: a leaderless store in the style of Dynamo.
 
+mod full_disks;
 mod load;
 mod losses;
 pub(crate) mod operations;

@@ -41,6 +41,7 @@ fn swarm(builder: &mut PlanBuilder) -> Plan {
     builder.rng.shuffle(&mut servers);
     plan.sleep(DURATION);
     tell(&mut OperatorStage { builder, plan: &mut plan, servers });
+    super::full_disks::add_to_some(builder, &mut plan);
     small_limits::add_to_some(builder, &mut plan);
     plan
 }
