@@ -158,6 +158,9 @@ fn shrink_during_transfers(builder: &mut PlanBuilder, plan: &mut Plan) {
     let rng = &mut builder.rng;
     add_waves(rng, plan);
     plan.knobs.transfer_rate = Some(*rng.pick(&[2_000, 4_000, 8_000]));
+    // After the faults, a follower may need the rest of one snapshot and two more. At the lowest
+    // rate, each takes ten seconds.
+    plan.final_phase.within = SimDuration::secs(40);
     plan.knobs.snapshot_bytes = Some(*rng.pick(&[500, 2_000, 4_000]));
     let absent = || Selector::bound("absent");
     let mut at = rng.in_range(700..=2_000);

@@ -5,6 +5,7 @@
 //! the storage code under test.
 
 pub mod disk_decoder;
+mod trial_recovery;
 
 use super::bugs::Bug;
 use super::config::Config;
@@ -35,6 +36,7 @@ use std::error::Error;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use trial_recovery::TrialRecovery;
 
 /// This repository's Raft, for the laboratory.
 pub struct ShardlabRaft;
@@ -293,11 +295,17 @@ pub(crate) struct DiskFollower {
     /// Whether to leave the content of snapshots empty.
     skips_content: bool,
     pub decoded: DecodedDisk,
+    trial: TrialRecovery,
 }
 
 impl DiskFollower {
     pub fn new(node: NodeId, skips_content: bool) -> DiskFollower {
-        DiskFollower { node, skips_content, decoded: DecodedDisk::default() }
+        DiskFollower {
+            node,
+            skips_content,
+            decoded: DecodedDisk::default(),
+            trial: TrialRecovery::default(),
+        }
     }
 
     fn read(&self, disk: &DiskView<'_>) -> Result<DecodedDisk, String> {
@@ -327,13 +335,19 @@ impl DiskTracker for DiskFollower {
         changes: &mut Vec<DurableChange>,
     ) -> Result<(), String> {
         match what {
-            DiskPart::File(file) if file == self.decoded.log => self.decoded.follow(disk, changes),
+            DiskPart::File(file) if file == self.decoded.log => {
+                let earlier = changes.len();
+                let outcome = self.decoded.follow(disk, changes);
+                let trials = changes[earlier..].iter().map(|change| self.trial.replay(change));
+                trials.fold(outcome, Result::and)
+            }
             DiskPart::File(_) => Ok(()),
             // A new snapshot file matters only when a record names it.
             DiskPart::Directory if self.decoded.has_newest_log(disk) => Ok(()),
             DiskPart::Directory | DiskPart::Everything => {
                 let found = self.read(disk)?;
                 append_changes(&self.decoded.state, &found.state, changes);
+                self.trial = TrialRecovery::starting_from(&found.state);
                 self.decoded = found;
                 // A log is complete when it gets its name. Records follow later.
                 if what == DiskPart::Directory { self.decoded.expect_sealed() } else { Ok(()) }

@@ -50,8 +50,12 @@ impl PlanRunner {
     /// server that stops more than a second later has no such excuse, and stays down.
     fn restart_once(&self, node: NodeId) {
         let lab = self.lab.clone();
+        let boot = lab.view(|view| view.boot(node));
         self.lab.spawn(async move {
             for _ in 0..=10 {
+                if lab.view(|view| view.boot(node)) != boot {
+                    return;
+                }
                 if !lab.view(|view| view.up()).contains(node) {
                     return lab.execute(SimCommand::Boot { node });
                 }

@@ -5,8 +5,8 @@ use labrpc::NodeId;
 use labrpc::settings::EXPECT_REST;
 use labrpc::sim::{DiskVersion, NodeSet, SimDuration};
 
-/// Longer than the time for which a server keeps an export.
-const QUIET: SimDuration = SimDuration::secs(40);
+/// Longer than the time for which a server keeps an export, even by a clock at half speed.
+const QUIET: SimDuration = SimDuration::secs(70);
 
 impl PlanRunner {
     /// Waits until the running servers have nothing left over, if the plan asks for that.

@@ -7,6 +7,7 @@ mod clients;
 mod complete_digest;
 mod disk_images;
 mod final_phase;
+mod lasting_faults;
 mod leftovers;
 mod lock_delays;
 mod log_truncation;
@@ -22,6 +23,7 @@ mod stall;
 mod wait;
 
 pub use clients::{ClientNode, ClientWorker, bytes, command};
+pub(crate) use lasting_faults::LastingFault;
 pub(crate) use lock_delays::BootObserver;
 pub(crate) use operators::OperatorNode;
 pub use plan_runner::{Notes, PlanRunner, Stop};

@@ -1,5 +1,6 @@
 //! The operations that the strict ending asks of the clients of a run.
 
+use super::plan_runner::{PlanRunner, Stop};
 use labrpc::{Time, lock};
 use sim_model::plan::KvOp;
 use std::collections::{BTreeMap, VecDeque};
@@ -67,9 +68,40 @@ impl Probes {
     }
 
     /// The client that has worked on its current probe for the longest time, and since when.
-    pub(crate) fn oldest(&self) -> Option<(Time, u32)> {
+    fn oldest(&self) -> Option<(Time, u32)> {
         let all = lock(&self.0);
         let busy = all.iter().filter(|(_, own)| !own.queue.is_empty());
         busy.filter_map(|(client, own)| Some((own.since?, *client))).min()
+    }
+}
+
+impl PlanRunner {
+    /// The numbers of the clients that can reach all servers.
+    pub(crate) fn probing_clients(&mut self) -> Vec<u32> {
+        let plan = self.plan.clone();
+        let clients = plan.clients.iter().zip(1..).filter(|(client, _)| client.is_kv());
+        let unpinned = clients.filter(|(client, _)| self.resolve(&client.talks_to) == self.all());
+        unpinned.map(|(_, number)| number).collect()
+    }
+
+    /// Waits until all probes are finished. Each must take no longer than the plan allows.
+    pub(crate) async fn expect_probes(&mut self, when: &str) -> Result<(), Stop> {
+        let within = self.plan.final_phase.within;
+        let overdue_or_done = |runner: &mut PlanRunner| match runner.shared.probes.oldest() {
+            Some((since, client)) => (runner.lab.now() > since + within.0).then_some(Some(client)),
+            None => Some(None),
+        };
+        let Some(client) = self.wait_until(Time::NEVER, overdue_or_done).await.flatten() else {
+            return Ok(());
+        };
+        let Probe { op, .. } = self.shared.probes.current(client).await;
+        let what = match op {
+            KvOp::Put { key, .. } => format!("write `{key}`"),
+            KvOp::Get { key } => format!("read `{key}`"),
+            KvOp::Txn(txn) => format!("write `{}`", txn.ops[0].key),
+            _ => "read the configuration".into(),
+        };
+        self.violate("service", format!("{when}, client {client} cannot {what} within {within}"))?;
+        Err(Stop::Skip)
     }
 }

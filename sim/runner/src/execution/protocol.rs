@@ -3,7 +3,7 @@
 use super::operators::OperatorNode;
 use super::plan_runner::{PlanRunner, Stop};
 use super::shared::Shared;
-use crate::monitor::{Monitored, ProtocolMonitor, RunLedger};
+use crate::monitor::{ProtocolMonitor, RunLedger};
 use crate::recording::Narrator;
 use bytes::Bytes;
 use futures::future::{BoxFuture, LocalBoxFuture};
@@ -42,12 +42,9 @@ pub trait ProtocolRun: Send + Sync {
     /// Continues a [strict](sim_model::internal::RunSpec::is_strict) run after its final phase.
     fn strict_ending(
         self: Arc<Self>,
-        runner: &mut PlanRunner,
+        _runner: &mut PlanRunner,
     ) -> LocalBoxFuture<'_, Result<(), Stop>> {
-        // A server may keep a corrupt file for inspection.
-        let damaged =
-            runner.lab.with_ledger(|ledger| ledger.ever_damaged.iter().copied().collect());
-        Box::pin(runner.expect_no_leftovers(runner.all().minus(damaged)))
+        Box::pin(ready(Ok(())))
     }
 
     /// Runs one attempt of a procedure, and checks what it has done. An interruption drops the

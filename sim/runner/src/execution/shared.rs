@@ -50,6 +50,9 @@ pub struct Shared {
     /// Clients that have not completed all their operations in the plan.
     busy_clients: Mutex<BTreeSet<u32>>,
     busy_operators: AtomicU32,
+    /// The operators whose last change of members has failed, and whether they may repeat it now.
+    pub(super) unfinished_changes: AtomicU32,
+    pub(super) changes_resume: AtomicBool,
     triggers_disarmed: AtomicBool,
     /// Timed faults that have not happened yet.
     faults_left: AtomicU32,
@@ -71,6 +74,8 @@ impl Shared {
         let plan = spec.plan.clone();
         Shared {
             busy_operators: AtomicU32::new(spec.operators.len() as u32),
+            unfinished_changes: AtomicU32::new(0),
+            changes_resume: AtomicBool::new(false),
             spec,
             redraw,
             options: system.options(),

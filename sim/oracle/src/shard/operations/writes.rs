@@ -2,7 +2,7 @@
 //! deletes.
 
 use bytes::Bytes;
-use history::internal::{KvCall, escaped};
+use history::internal::{ClearedStore, KvCall, cleared_store, escaped};
 use labrpc::Time;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,6 +19,8 @@ pub(super) struct ClientWrites {
     by_key: BTreeMap<Bytes, Vec<ClientWrite>>,
     /// The keys of other kinds of writes.
     unjudged: BTreeSet<Bytes>,
+    /// The shards that a client has cleared.
+    cleared: Vec<ClearedStore>,
     /// The write that each process waits for.
     open: BTreeMap<u32, (Bytes, usize)>,
 }
@@ -34,6 +36,7 @@ impl ClientWrites {
                 return self.unjudged.extend([key.clone()]);
             }
             KvCall::Txn(txn) => {
+                self.cleared.extend(cleared_store(txn));
                 return self.unjudged.extend(txn.ops.iter().map(|op| op.key.clone()));
             }
         };
@@ -49,7 +52,9 @@ impl ClientWrites {
     }
 
     pub(super) fn of(&self, key: &Bytes) -> Option<&[ClientWrite]> {
-        self.by_key.get(key).filter(|_| !self.unjudged.contains(key)).map(Vec::as_slice)
+        let is_cleared = self.cleared.iter().any(|shard| shard.contains(key));
+        let is_judged = !is_cleared && !self.unjudged.contains(key);
+        self.by_key.get(key).filter(|_| is_judged).map(Vec::as_slice)
     }
 
     pub(super) fn with_prefix<'a>(

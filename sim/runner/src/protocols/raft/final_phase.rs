@@ -63,7 +63,7 @@ impl PlanRunner {
     }
 
     /// Waits until the keys with a short time to live have expired, in the groups of these servers.
-    async fn expect_expiry(&mut self, working: NodeSet) -> Result<(), Stop> {
+    pub(super) async fn expect_expiry(&mut self, working: NodeSet) -> Result<(), Stop> {
         let expiring = |runner: &PlanRunner| {
             runner.lab.with_monitor_as(|monitor: &mut RaftMonitor| monitor.oracles.expiring_keys())
         };
@@ -121,7 +121,7 @@ impl PlanRunner {
     }
 
     /// The members of each group that must work in the end. A set may be empty.
-    fn healthy_members(&self) -> Vec<NodeSet> {
+    pub(super) fn healthy_members(&self) -> Vec<NodeSet> {
         let healthy = self.undamaged_servers().or(self.unrepaired_servers());
         self.by_group(self.all())
             .into_iter()

@@ -5,7 +5,6 @@ mod client;
 mod digest_service;
 mod final_phase;
 mod kv_client;
-mod lasting_faults;
 mod monitor;
 mod narrator;
 mod operator;

@@ -5,21 +5,21 @@
 //!
 //! 1. **Rest.** No server may keep anything from the requests and transfers of the run.
 //! 2. **Serve.** Each client of the run must complete an operation on each shard.
-//! 3. **Endure.** The same must hold while a minority of each group has a
-//!    [lasting fault](super::lasting_faults): first a minority with the leader, then one without
-//!    it. Reads must even succeed while all disks are full. Then the servers must rest again.
-//! 4. **Back up.** A backup and its restore must both agree with the reference store.
+//! 3. **Restart.** All servers lose power, and the keys that were just given a TTL must expire.
+//! 4. **Endure.** Step 2 must hold while a minority of each group has a [`LastingFault`]: first a
+//!    minority with the leader, then one without it. Reads must even succeed while all disks are
+//!    full. Then the servers must rest again.
+//! 5. **Back up.** A backup and its restore must both agree with the reference store.
 
 use super::RaftRun;
-use super::lasting_faults::LastingFault;
 use super::monitor::RaftMonitor;
-use crate::execution::{Cause, OperatorNode, PlanRunner, Probe, ProtocolRun, Stop};
+use crate::execution::{LastingFault, PlanRunner, Probe, Stop};
 use crate::monitor::Monitored;
-use futures::FutureExt;
-use labrpc::sim::{NodeSet, SimCommand, SimDuration};
-use labrpc::{NodeId, Time};
-use sim_model::internal::{ClusterProcedure, OperatorCommand, Procedure};
-use sim_model::plan::{KvOp, ReadMode};
+use labrpc::NodeId;
+use labrpc::settings::{DISK_ROOM_LEFT, ROOM_MARGIN_BYTES, Setting};
+use labrpc::sim::{DiskVersion, NodeSet, SimCommand, SimDuration};
+use sim_model::internal::{ClusterProcedure, Procedure};
+use sim_model::plan::{KvOp, PlannedOp, PlannedTtl, ReadMode};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,8 +27,8 @@ use std::time::Duration;
 /// A server notices its full disk in less time, and a leader has decided whether to hand over.
 const FULL_DISK_NOTICED: Duration = Duration::from_millis(2_500);
 
-/// Some plans limit the rate of transfers so much that a backup takes a minute.
-const BACKUP_LIMIT: Duration = Duration::from_secs(120);
+/// The TTL of the keys that are written before the restart.
+const BRIEF_TTL: SimDuration = SimDuration::millis(600);
 
 /// The servers and the clients that take part in the ending.
 struct Participants {
@@ -50,6 +50,7 @@ impl Participants {
 
 impl PlanRunner {
     pub(super) async fn strict_ending_of_raft(&mut self, raft: Arc<RaftRun>) -> Result<(), Stop> {
+        self.resume_unfinished_changes().await;
         let undamaged = self.undamaged_servers();
         let groups = self.by_group(self.all()).into_iter();
         let groups = Vec::from_iter(groups.map(|group| self.members(group).and(undamaged)));
@@ -62,19 +63,21 @@ impl PlanRunner {
         self.expect_settled_shards(within, self.lab.now() + within).await?;
         let mut all = Participants { groups, clients: Vec::new(), keys: Vec::new(), rounds: 0 };
         self.expect_no_leftovers(all.servers()).await?;
-        all.clients = self.probing_clients();
+        let system = &self.shared.system;
+        if system.as_kv().is_some() || system.as_controller().is_some() {
+            all.clients = self.probing_clients();
+        }
         all.keys = self.key_of_each_shard();
 
         self.lab.note(None, "PHASE serve");
         self.assign_probes(&mut all, None);
         self.expect_probes("after all faults").await?;
+        self.start_cold(&all).await?;
         self.endure_full_disks(&mut all).await?;
         self.endure_minority(&mut all, true).await?;
         self.endure_minority(&mut all, false).await?;
         self.lab.note(None, "PHASE rest");
-        for group in all.groups.clone() {
-            self.expect_progress(group, within, "after the lasting faults").await?;
-        }
+        self.expect_progress_without(NodeSet::NONE, "after the lasting faults").await?;
         self.expect_no_leftovers(all.servers()).await?;
         self.expect_backup(raft, &all).await
     }
@@ -84,17 +87,15 @@ impl PlanRunner {
         servers.iter().next().is_some_and(of_group)
     }
 
-    // --- clients
-
-    fn probing_clients(&mut self) -> Vec<u32> {
-        let plan = self.plan.clone();
-        let system = &self.shared.system;
-        let has_clerks = system.as_kv().is_some() || system.as_controller().is_some();
-        let clients =
-            plan.clients.iter().zip(1..).filter(|(client, _)| has_clerks && client.is_kv());
-        let unpinned = clients.filter(|(client, _)| self.resolve(&client.talks_to) == self.all());
-        unpinned.map(|(_, number)| number).collect()
+    /// A server that has repaired its disk takes no part in the ending, but it may lead.
+    async fn expect_progress_without(&mut self, faulty: NodeSet, when: &str) -> Result<(), Stop> {
+        for group in self.healthy_members() {
+            self.expect_progress(group.minus(faulty), self.plan.final_phase.within.0, when).await?;
+        }
+        Ok(())
     }
+
+    // --- clients
 
     fn key_of_each_shard(&self) -> Vec<String> {
         let Some(kv) = self.shared.system.as_kv() else { return Vec::new() };
@@ -139,27 +140,65 @@ impl PlanRunner {
         }
     }
 
-    /// Waits until all probes are finished. Each must take no longer than the plan allows.
-    async fn expect_probes(&mut self, when: &str) -> Result<(), Stop> {
-        let within = self.plan.final_phase.within;
-        let overdue_or_done = |runner: &mut PlanRunner| match runner.shared.probes.oldest() {
-            Some((since, client)) => (runner.lab.now() > since + within.0).then_some(Some(client)),
-            None => Some(None),
-        };
-        let Some(client) = self.wait_until(Time::NEVER, overdue_or_done).await.flatten() else {
-            return Ok(());
-        };
-        let Probe { op, .. } = self.shared.probes.current(client).await;
-        let what = match op {
-            KvOp::Put { key, .. } => format!("write `{key}`"),
-            KvOp::Get { key } => format!("read `{key}`"),
-            _ => "read the configuration".into(),
-        };
-        self.violate("service", format!("{when}, client {client} cannot {what} within {within}"))?;
-        Err(Stop::Skip)
+    // --- the restart
+
+    /// No client wakes the servers, so they must find their pending work in their files.
+    async fn start_cold(&mut self, all: &Participants) -> Result<(), Stop> {
+        self.lab.note(None, "PHASE restart: all servers lose power");
+        if let Some(&client) = all.clients.first()
+            && self.shared.options.capabilities.transactions
+        {
+            let write = |key: &String| {
+                let op = KvOp::txn([PlannedOp::set(key, "brief", PlannedTtl::After(BRIEF_TTL))]);
+                Probe { op, must_succeed: true }
+            };
+            let writes = all.keys.iter().take(2).map(write).collect();
+            self.shared.probes.assign(client, writes, self.lab.now());
+            self.expect_probes("after all faults").await?;
+        }
+        let pause = self.rng.duration_between(Duration::ZERO, BRIEF_TTL.0 / 2);
+        self.lab.sleep(pause).await;
+        self.begin_lasting_fault(LastingFault::Down, all.servers());
+        self.end_lasting_fault(LastingFault::Down, all.servers());
+        self.expect_progress_without(NodeSet::NONE, "after all servers have lost power").await?;
+        self.expect_expiry(all.servers()).await
     }
 
     // --- lasting faults
+
+    /// Draws a fault that a minority may have without stopping its group.
+    fn draw_lasting_fault(&mut self, has_clients: bool) -> LastingFault {
+        use LastingFault::*;
+        let knobs = &self.plan.knobs;
+        let mut faults = vec![Down, Down, Paused, CutOff];
+        // Without these extensions, Raft promises no progress under such faults.
+        if knobs.check_quorum {
+            faults.extend([HungDisk, HungDisk]);
+            faults.extend(knobs.pre_vote.then_some(Deaf));
+            // A leader need not hand over if its disk lags by less than two election timeouts. An
+            // operation may then wait for two of its syncs.
+            let timeout = knobs.election.max.0;
+            let clients_can_wait = knobs.operation_timeout.0 > 6 * timeout;
+            let least = if clients_can_wait { timeout / 8 } else { 2 * timeout };
+            let sync = SimDuration(self.rng.duration_between(least, least + 2 * timeout));
+            faults.extend(has_clients.then_some(SlowDisk(sync)));
+        }
+        if has_clients && self.free_space_on_full_disks().is_some() {
+            faults.extend([FullDisk, FullDisk]);
+        }
+        *self.rng.pick(&faults)
+    }
+
+    /// What other programs leave free, if that is too little for new entries but enough for votes.
+    /// With more, a store refuses writes by design. With less, it may have to stop.
+    fn free_space_on_full_disks(&self) -> Option<u64> {
+        let settings = &self.shared.spec.settings;
+        let margin = *settings.get(ROOM_MARGIN_BYTES.name)?;
+        settings
+            .get(DISK_ROOM_LEFT.name)
+            .copied()
+            .filter(|it| (margin / 12..margin / 4).contains(it))
+    }
 
     /// As many servers of a group as it can spare, with or without its leader.
     fn draw_minority(&mut self, group: NodeSet, with_leader: bool) -> NodeSet {
@@ -201,9 +240,8 @@ impl PlanRunner {
                     let command = self.new_command(16);
                     self.propose_to(leader, command).await;
                 }
-                self.expect_progress(group.minus(faulty), self.plan.final_phase.within.0, &when)
-                    .await?;
             }
+            self.expect_progress_without(faulty, &when).await?;
         }
         self.end_lasting_fault(fault, faulty);
         Ok(())
@@ -218,13 +256,16 @@ impl PlanRunner {
         let when = "while other programs fill all disks";
         self.lab.note(None, &format!("PHASE endure: read {when}"));
         let leaders = Vec::from_iter(all.groups.iter().filter_map(|group| self.leader_of(*group)));
-        self.begin_lasting_fault(LastingFault::FullDisk, all.servers());
+        let running = self.up();
+        self.begin_lasting_fault(LastingFault::FullDisk, running);
+        let used: BTreeMap<_, _> = running.iter().map(|it| (it, self.used_bytes(it))).collect();
         let writes = large_writes(all, free).into_iter().take(1).collect();
         self.shared.probes.assign(writer, writes, self.lab.now());
         self.lab.sleep(FULL_DISK_NOTICED).await;
         for &(leader, term) in &leaders {
             if let Some((successor, _)) =
                 self.leader_of(self.servers_in_group_of(leader)).filter(|(_, it)| *it != term)
+                && !used.get(&successor).is_some_and(|used| self.has_freed_space(successor, *used))
             {
                 let detail =
                     format!("{when}, {leader} gives way to {successor}, which cannot write either");
@@ -241,8 +282,22 @@ impl PlanRunner {
             self.shared.probes.assign(client, all.keys.iter().map(read).collect(), self.lab.now());
         }
         self.expect_probes(when).await?;
-        self.end_lasting_fault(LastingFault::FullDisk, all.servers());
+        self.end_lasting_fault(LastingFault::FullDisk, running);
         Ok(())
+    }
+
+    fn used_bytes(&self, node: NodeId) -> u64 {
+        self.lab.view(|view| {
+            let disk = view.disk(node, DiskVersion::Current);
+            disk.files().filter_map(|file| disk.read(file)).map(|it| it.len() as u64).sum()
+        })
+    }
+
+    /// Whether a server has shrunk its files so much that it can write entries again.
+    fn has_freed_space(&self, node: NodeId, used_before: u64) -> bool {
+        let setting = |setting: Setting| self.shared.spec.settings[setting.name];
+        let free = (setting(DISK_ROOM_LEFT) + used_before).saturating_sub(self.used_bytes(node));
+        free > setting(ROOM_MARGIN_BYTES) / 4
     }
 
     fn restart(&self, node: NodeId) {
@@ -257,29 +312,8 @@ impl PlanRunner {
         if !is_operated || all.keys.len() < self.plan.knobs.shards as usize {
             return Ok(());
         }
-        let lab = self.lab.clone();
-        let procedures = move |env| {
-            let operator = OperatorNode { env, lab: lab.clone() };
-            let raft: Arc<dyn ProtocolRun> = raft.clone();
-            async move {
-                for run in [ClusterProcedure::Backup { partial: false }, ClusterProcedure::Restore]
-                {
-                    let command = OperatorCommand::new(SimDuration::ZERO, Procedure::Cluster(run));
-                    while operator.attempt(&raft, &command, false).await.is_err() {
-                        operator.lab.sleep(Duration::from_millis(100)).await;
-                    }
-                }
-            }
-            .boxed()
-        };
-        self.lab.note(None, "PHASE back up");
-        if self.run_last_client_within(BACKUP_LIMIT, procedures).await {
-            return Ok(());
-        }
-        let detail = format!(
-            "after all faults, a backup and its restore do not succeed within {BACKUP_LIMIT:?}"
-        );
-        self.violate_for("service", detail, Cause::unserved_client())
+        let procedures = [ClusterProcedure::Backup { partial: false }, ClusterProcedure::Restore];
+        self.expect_backup_and_restore(raft, procedures.map(Procedure::Cluster)).await
     }
 }
 

@@ -1,22 +1,40 @@
 //! A client of a ring. It runs its operations one after another, and reports them to the oracle.
 
 use super::RingRun;
+use super::final_phase::POLL_INTERVAL;
 use super::monitor::RingMonitor;
 use crate::execution::{ClientNode, ClientWorker, bytes};
 use crate::monitor::Monitored;
+use futures::future::select;
 use labrpc::settings;
 use labrpc::{NodeId, Time};
 use sim_model::plan::KvOp;
 use sim_model::system::ring::{RingClient, RingQuorums, WriteOutcome};
 use sim_oracle::ring::{RingClientStep, RingOracle};
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 /// The task of a client's node.
 pub(super) async fn run(ring: Arc<RingRun>, client: ClientNode) {
     let mut worker = RingWorker::new(ring, client.clone());
-    client.run_planned(&mut worker).await;
-    client.serve_script(&mut worker).await;
+    let workload = async {
+        client.run_planned(&mut worker).await;
+        client.serve_script(&mut worker).await;
+    };
+    if !client.shared.spec.is_strict() {
+        return workload.await;
+    }
+    // The first probe ends a pause in the workload. No operation is open by then.
+    let ClientNode { lab, shared, number, .. } = &client;
+    select(pin!(workload), pin!(shared.probes.current(*number))).await;
+    loop {
+        if worker.attempt(&shared.probes.current(*number).await.op).await {
+            shared.probes.finish(*number, lab.now());
+        } else {
+            lab.sleep(POLL_INTERVAL).await;
+        }
+    }
 }
 
 pub(super) struct RingWorker {
@@ -70,7 +88,8 @@ impl RingWorker {
             _ => unreachable!("the plan fits the system under test"),
         };
         self.ring.running_operations.fetch_sub(1, Ordering::Relaxed);
-        if outcome != WriteOutcome::Acknowledged {
+        let is_probe = self.client.shared.probes.have_begun(self.client.number);
+        if outcome != WriteOutcome::Acknowledged && !is_probe {
             let (number, op) = (self.client.number, serde_json::json!(op));
             self.client.count_failure(format!("client {number} gave up `{op}`"));
         }

@@ -20,7 +20,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// The interval at which the final phase compares the servers.
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 impl PlanRunner {
     pub(super) async fn final_phase_of_ring(&mut self, ring: Arc<RingRun>) -> Result<(), Stop> {
@@ -41,8 +41,10 @@ impl PlanRunner {
         if self.plan.final_phase.converge {
             self.expect_ring_convergence(&ring).await?;
         }
-        if self.plan.final_phase.serve && !self.run_last_client(move |env| verify(&ring, env)).await
-        {
+        // The operator of the strict ending is a new client too, and needs the same node.
+        let backs_up = self.shared.spec.is_strict() && ring.system.operated().is_some();
+        let verifies = self.plan.final_phase.serve && !backs_up;
+        if verifies && !self.run_last_client(move |env| verify(&ring, env)).await {
             let detail = "after all faults, a new client is not served".into();
             self.violate_for("availability", detail, Cause::unserved_client())?;
         }
@@ -77,7 +79,7 @@ impl PlanRunner {
         find_divergence(&states).map_or(Ok(states), Err)
     }
 
-    async fn expect_ring_convergence(&mut self, ring: &RingRun) -> Result<(), Stop> {
+    pub(super) async fn expect_ring_convergence(&mut self, ring: &RingRun) -> Result<(), Stop> {
         let timeout = self.plan.final_phase.within;
         let deadline = self.lab.now() + timeout.0;
         let states = loop {

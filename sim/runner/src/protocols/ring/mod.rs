@@ -5,6 +5,7 @@ mod final_phase;
 mod monitor;
 mod narrator;
 mod operator;
+mod strict_ending;
 
 use crate::execution::{
     OperatorNode, PlanRunner, Protocol, ProtocolRun, Shared, Started, Stop, refuse_to_start,
@@ -147,5 +148,12 @@ impl ProtocolRun for RingRun {
         runner: &mut PlanRunner,
     ) -> LocalBoxFuture<'_, Result<(), Stop>> {
         Box::pin(runner.final_phase_of_ring(self))
+    }
+
+    fn strict_ending(
+        self: Arc<Self>,
+        runner: &mut PlanRunner,
+    ) -> LocalBoxFuture<'_, Result<(), Stop>> {
+        Box::pin(runner.strict_ending_of_ring(self))
     }
 }

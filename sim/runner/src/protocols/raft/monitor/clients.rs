@@ -81,10 +81,11 @@ impl RaftMonitor {
 
     /// A server has answered a read that began at this time. Returns whether the run ends.
     pub fn is_read_unconfirmed(&mut self, node: NodeId, began: Time) -> bool {
-        let Some(confirmers) = self.confirmations.as_ref().map(|it| it.since(node, began)) else {
+        let Some(confirmers) = self.confirmations.as_ref().and_then(|it| it.since(node, began))
+        else {
             return false;
         };
-        if !self.oracles.ghost_state_of_server(node).quorums().suffice(confirmers) {
+        if !self.oracles.ghost_state_of_server(node).quorums_of(node).suffice(confirmers) {
             let detail = format!(
                 "{node} answers a read, but no majority has replied to a message that it sent after \
                  the read began"

@@ -16,6 +16,8 @@ pub(super) struct Confirmations {
     replies: BTreeMap<u64, Time>,
     /// The same time for the replies that the leader has received.
     confirmed: BTreeMap<(NodeId, NodeId), Time>,
+    /// When each server last appended a membership.
+    changed: BTreeMap<NodeId, Time>,
 }
 
 fn is_reply(message: Option<&MessageSummary>) -> bool {
@@ -41,11 +43,18 @@ impl Confirmations {
         }
     }
 
+    pub(super) fn members_changed(&mut self, node: NodeId, now: Time) {
+        self.changed.insert(node, now);
+    }
+
     /// The leader itself, and the followers that may have answered a request that it sent at this
-    /// time or later.
-    pub(super) fn since(&self, leader: NodeId, began: Time) -> NodeSet {
+    /// time or later. `None` if its members have changed since, so that several majorities count.
+    pub(super) fn since(&self, leader: NodeId, began: Time) -> Option<NodeSet> {
+        if self.changed.get(&leader).is_some_and(|changed| *changed >= began) {
+            return None;
+        }
         let recent =
             self.confirmed.iter().filter(|((to, _), asked)| *to == leader && **asked >= began);
-        recent.map(|((_, follower), _)| *follower).chain([leader]).collect()
+        Some(recent.map(|((_, follower), _)| *follower).chain([leader]).collect())
     }
 }

@@ -1,7 +1,7 @@
 //! When faults last kept replica groups from talking to each other.
 
 use labrpc::sim::{DropReason, Observed, Packet, SendOutcome, SimCommand};
-use labrpc::{EntryPayload, Event, Kind, Time};
+use labrpc::{EntryPayload, Event, Kind, ShardChange, Time};
 use std::time::Duration;
 
 /// The sender of a message between groups may retry if the delivery takes longer than this.
@@ -14,11 +14,13 @@ pub struct Disturbances {
     last: Time,
     /// The kinds of messages that servers of different groups exchange.
     between_groups: Vec<Kind>,
+    /// Whether a run allows so few deletions at once that they wait for each other.
+    queues_deletions: bool,
 }
 
 impl Disturbances {
-    pub fn new(between_groups: Vec<Kind>) -> Disturbances {
-        Disturbances { last: Time::ZERO, between_groups }
+    pub fn new(between_groups: Vec<Kind>, queues_deletions: bool) -> Disturbances {
+        Disturbances { last: Time::ZERO, between_groups, queues_deletions }
     }
 
     pub fn last(&self) -> Time {
@@ -44,6 +46,9 @@ impl Disturbances {
                 event: Event::Appended { content: EntryPayload::Membership(_), .. },
                 ..
             } => now,
+            Observed::Emitted {
+                event: Event::Shard { change: ShardChange::Deleted, .. }, ..
+            } if self.queues_deletions => now,
             Observed::Sent { packet, sending: SendOutcome::Lost(_) }
                 if self.is_between_groups(packet) =>
             {

@@ -21,6 +21,7 @@ use confirmations::Confirmations;
 use controller::ControllerHistory;
 use disks::{Disks, Expected};
 use disturbances::Disturbances;
+use labrpc::settings::SHARD_DELETIONS;
 use labrpc::sim::{DiskAct, EventTime, Observed, Packet, SendOutcome, SimCommand, View};
 use labrpc::{EntryPayload, Event, Index, Members, NodeId, Role, Term};
 use read_ages::ReadAges;
@@ -46,7 +47,7 @@ pub struct RaftMonitor {
     pub controller: ControllerHistory,
     marks: ServiceMarks,
     ages: Option<ReadAges>,
-    /// Only in a strict run of a Raft without a service, whose voters never change.
+    /// Only in a strict run of a Raft without a service.
     confirmations: Option<Confirmations>,
     /// `None` without operators.
     operations: Option<ClusterOracle>,
@@ -57,9 +58,7 @@ impl RaftMonitor {
         let RunLedger { system, plan, .. } = &ledger;
         let servers = plan.server_count();
         let operators = ledger.spec.operators.len();
-        let follows_reads = ledger.spec.is_strict()
-            && !ledger.options.capabilities.own_state
-            && plan.voters.is_none();
+        let follows_reads = ledger.spec.is_strict() && !ledger.options.capabilities.own_state;
         RaftMonitor {
             confirmations: follows_reads.then(Confirmations::default),
             oracles: Oracles::of(&ledger.spec, system),
@@ -67,7 +66,10 @@ impl RaftMonitor {
             disks: Disks::new(system.clone(), servers),
             applied: AppliedEntries::new(servers, plan.groups),
             shards: ShardTracker::new(servers),
-            disturbances: Disturbances::new(system.kinds(MessageClass::ServiceRequest).to_vec()),
+            disturbances: Disturbances::new(
+                system.kinds(MessageClass::ServiceRequest).to_vec(),
+                ledger.spec.settings.contains_key(SHARD_DELETIONS.name),
+            ),
             controller: ControllerHistory::default(),
             marks: ServiceMarks::default(),
             ages: ReadAges::of(plan, operators).filter(|_| ledger.options.decodes_messages),
@@ -151,6 +153,7 @@ impl RaftMonitor {
     fn emitted(&mut self, stamp: EventTime, node: NodeId, event: &Event) {
         if let Event::Appended { content: EntryPayload::Membership(members), .. } = event {
             self.membership_changed(node, members);
+            self.confirmations.iter_mut().for_each(|it| it.members_changed(node, stamp.at));
         }
         self.marks.session_reported(event);
         if let Some(group) = self.oracles.group_of(node) {

@@ -1,14 +1,13 @@
 //! The faults of the strict ending. Each lasts until the clients have been served in spite of it.
 
-use crate::execution::PlanRunner;
-use labrpc::settings::{DISK_ROOM_LEFT, ROOM_MARGIN_BYTES};
+use super::plan_runner::PlanRunner;
 use labrpc::sim::{DiskConditions, DurationRange, NodeSet, SimCommand, SimDuration};
 
 /// Longer than any run.
 const FOREVER: SimDuration = SimDuration::secs(3_600);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum LastingFault {
+pub(crate) enum LastingFault {
     Down,
     Paused,
     CutOff,
@@ -23,7 +22,7 @@ pub(super) enum LastingFault {
 
 impl LastingFault {
     /// Completes the sentence "while ...".
-    pub(super) fn describe(self, servers: NodeSet) -> String {
+    pub(crate) fn describe(self, servers: NodeSet) -> String {
         let verb = if servers.len() == 1 { "is" } else { "are" };
         match self {
             LastingFault::Down => format!("{servers} {verb} down"),
@@ -38,38 +37,7 @@ impl LastingFault {
 }
 
 impl PlanRunner {
-    /// Draws a fault that a minority may have without stopping its group.
-    pub(super) fn draw_lasting_fault(&mut self, has_clients: bool) -> LastingFault {
-        use LastingFault::*;
-        let knobs = &self.plan.knobs;
-        let mut faults = vec![Down, Down, Paused, CutOff];
-        // Without these extensions, Raft promises no progress under such faults.
-        if knobs.check_quorum {
-            faults.extend([HungDisk, HungDisk]);
-            faults.extend(knobs.pre_vote.then_some(Deaf));
-            // A leader need not hand over if its disk lags by less than two election timeouts.
-            let timeout = knobs.election.max.0;
-            let sync = SimDuration(self.rng.duration_between(2 * timeout, 4 * timeout));
-            faults.extend(has_clients.then_some(SlowDisk(sync)));
-        }
-        if has_clients && self.free_space_on_full_disks().is_some() {
-            faults.extend([FullDisk, FullDisk]);
-        }
-        *self.rng.pick(&faults)
-    }
-
-    /// What other programs leave free, if that is too little for new entries but enough for votes.
-    /// With more, a store refuses writes by design. With less, it may have to stop.
-    pub(super) fn free_space_on_full_disks(&self) -> Option<u64> {
-        let settings = &self.shared.spec.settings;
-        let margin = *settings.get(ROOM_MARGIN_BYTES.name)?;
-        settings
-            .get(DISK_ROOM_LEFT.name)
-            .copied()
-            .filter(|it| (margin / 12..margin / 4).contains(it))
-    }
-
-    pub(super) fn begin_lasting_fault(&mut self, fault: LastingFault, servers: NodeSet) {
+    pub(crate) fn begin_lasting_fault(&mut self, fault: LastingFault, servers: NodeSet) {
         let others = self.all().minus(servers);
         let usual = DiskConditions::default();
         let slow = |sync| DiskConditions { sync: DurationRange::of(sync, sync), ..usual.clone() };
@@ -92,7 +60,7 @@ impl PlanRunner {
         }
     }
 
-    pub(super) fn end_lasting_fault(&mut self, fault: LastingFault, servers: NodeSet) {
+    pub(crate) fn end_lasting_fault(&mut self, fault: LastingFault, servers: NodeSet) {
         // Only a reset ends the syncs that hang.
         for node in servers.iter().filter(|_| fault == LastingFault::HungDisk) {
             self.lab.execute(SimCommand::Crash { node, power: true });
