@@ -59,8 +59,6 @@ mod chaos {
     crate::common::scenarios! {
         chaos,
         chaos_snapshot,
-        transition_swarm,
-        straggler_swarm,
     }
 }
 

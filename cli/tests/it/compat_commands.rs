@@ -108,7 +108,7 @@ fn guidance_is_ignored_with_a_notice() {
     std::fs::create_dir(&dir).unwrap();
     let run = |line: &str| shardlab_in(&dir, &Vec::from_iter(line.split(' ')));
     for (line, option, says) in [
-        ("hunt raft --seeds 2 --quiet", "--guided corpus", "0 of 2 runs failed"),
+        ("hunt raft --seeds 2 --quiet", "--guided corpus", "0 of 8 runs failed"),
         ("zoo commit-unclamped --quick", "--guidance", "commit-unclamped"),
     ] {
         let (ordinary, guided) = (run(line), run(&format!("{line} {option}")));

@@ -3,7 +3,7 @@
 use super::Usage;
 use super::default_suites::LeftOut;
 use super::run::{CommonArgs, exit_code, names_suite, run_campaign};
-use crate::campaign::Seeds;
+use crate::campaign::{Seeds, format_count};
 use crate::scenario::{Origin, Scenario, Suite};
 use std::time::Duration;
 
@@ -34,8 +34,15 @@ pub fn hunt(suites: &[Suite], args: &HuntArgs) -> Result<u8, Usage> {
     let many = if duration.is_some() { MANY } else { SEEDS };
     let seeds = args.seeds.as_ref().map_or(0..many, |seeds| seeds.0.clone());
     // Without `--max-failures`, the first failure ends the hunt.
-    let results = run_campaign(suites, &chosen, seeds, duration, 1, None, &args.common)?;
-    Ok(left_out.show_with(results.text(), exit_code(&results)))
+    let results = run_campaign(suites, &chosen, seeds.clone(), duration, 1, None, &args.common)?;
+    let mut text = results.text();
+    let each = seeds.end - seeds.start;
+    if chosen.len() > 1 && each.checked_mul(chosen.len() as u64) == Some(results.runs) {
+        // Explains why there were more runs than seeds.
+        let runs = format_count(each, "run");
+        text.insert_str(0, &format!("{runs} in each of {} swarms\n", chosen.len()));
+    }
+    Ok(left_out.show_with(text, exit_code(&results)))
 }
 
 /// The swarm scenarios of the chosen suites.

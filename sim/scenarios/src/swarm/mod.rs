@@ -63,19 +63,13 @@ pub const MINORITY_SWARMS: &[Scenario] = &[
     .requires(&[Requirement::Snapshots]),
 ];
 
-/// The short swarms for the suite of Raft, in which `hunt` makes one run for each seed. A Raft for
-/// a course may be slow, so the deadlines apply only to a system that claims efficiency.
+/// The short swarms for the suite of Raft. A Raft for a course may be slow, so the deadlines apply
+/// only to a system that claims efficiency.
 pub(crate) const SHORT_SWARMS: &[Scenario] = &[
-    listed_as(Origin::Extended, TRANSITION_SWARMS[0]),
-    listed_as(Origin::Extended, MINORITY_SWARMS[0]),
-    listed_as(Origin::Efficiency, MINORITY_SWARMS[1])
-        .requires(&[Requirement::Snapshots, Requirement::Efficiency]),
+    TRANSITION_SWARMS[0],
+    MINORITY_SWARMS[0],
+    MINORITY_SWARMS[1].requires(&[Requirement::Snapshots, Requirement::Efficiency]),
 ];
-
-const fn listed_as(origin: Origin, mut scenario: Scenario) -> Scenario {
-    scenario.origin = origin;
-    scenario
-}
 
 /// Scenarios of a key/value service.
 pub const KV_SWARMS: &[Scenario] = &[Scenario::swarm(
