@@ -5,10 +5,11 @@
 //!
 //! 1. **Rest.** No server may keep anything from the requests and transfers of the run.
 //! 2. **Serve.** Each client of the run must complete an operation on each shard.
-//! 3. **Restart.** All servers lose power, and the keys that were just given a TTL must expire.
-//! 4. **Endure.** Step 2 must hold while a minority of each group has a [`LastingFault`]: first a
+//! 3. **Endure.** The same must hold while a minority of each group has a [`LastingFault`]: first a
 //!    minority with the leader, then one without it. Reads must even succeed while all disks are
-//!    full. Then the servers must rest again.
+//!    full.
+//! 4. **Restart.** All servers lose power, and the keys that were just given a TTL must expire.
+//!    Then the servers must rest again.
 //! 5. **Back up.** A backup and its restore must both agree with the reference store.
 
 use super::RaftRun;
@@ -72,12 +73,13 @@ impl PlanRunner {
         self.lab.note(None, "PHASE serve");
         self.assign_probes(&mut all, None);
         self.expect_probes("after all faults").await?;
-        self.start_cold(&all).await?;
         self.endure_full_disks(&mut all).await?;
         self.endure_minority(&mut all, true).await?;
         self.endure_minority(&mut all, false).await?;
-        self.lab.note(None, "PHASE rest");
         self.expect_progress_without(NodeSet::NONE, "after the lasting faults").await?;
+        // This comes last, because the other steps must meet what the servers remember of the run.
+        self.start_cold(&all).await?;
+        self.lab.note(None, "PHASE rest");
         self.expect_no_leftovers(all.servers()).await?;
         self.expect_backup(raft, &all).await
     }
