@@ -77,6 +77,7 @@ const UNSUPPORTED: &[&str] = &[
     "membership-removed-unheard",
     "membership-chaos",
     "transition-swarm",
+    "minority-swarm",
     "transfer-to-a-server-that-is-down",
     "timeout-now-of-a-deposed-leader",
     "refusal-of-an-append-from-before-a-restart",
