@@ -394,7 +394,8 @@ impl<M: StateMachine> ServiceClerk<M> {
             let server = self.presumed_leader();
             let usual = self.config.attempt_timeout;
             let until = deadline.min(now + usual);
-            let longer = self.patience.time_for(server, usual).filter(|_| needs_leader);
+            let longer =
+                self.patience.time_for(server, usual, end.since(now)).filter(|_| needs_leader);
             bug!(self, EachRetryIsLogged => let longer = None::<Duration>);
             let response = if is_large {
                 Box::pin(self.attempt_large((kind, body), end, &mut was_sent)).await

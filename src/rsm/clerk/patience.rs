@@ -39,9 +39,17 @@ pub(super) struct LeaderPatience {
 impl LeaderPatience {
     /// How long to wait for this server, if it is a slow leader. One miss proves nothing, because
     /// the others also name a dead leader until their election timeout.
-    pub(super) fn time_for(&self, server: NodeId, usual: Duration) -> Option<Duration> {
+    ///
+    /// Lost replies look just like slow ones, so half of the time that is `left` stays for retries.
+    pub(super) fn time_for(
+        &self,
+        server: NodeId,
+        usual: Duration,
+        left: Duration,
+    ) -> Option<Duration> {
         let is_slow = self.slow_leader == Some(server) && self.misses > 1;
-        is_slow.then(|| usual.saturating_mul(1 << (self.misses - 1).min(MAX_DOUBLINGS)))
+        let doubled = || usual.saturating_mul(1 << (self.misses - 1).min(MAX_DOUBLINGS));
+        is_slow.then(|| doubled().min(left / 2).max(usual))
     }
 
     pub(super) fn note_attempt(&mut self, server: NodeId) {
