@@ -48,7 +48,7 @@ impl PlanRunner {
         }
     }
 
-    /// Lets the operators repeat the changes of members that failed during the faults.
+    /// Lets the operators repeat the membership changes that failed during the faults.
     pub(crate) async fn resume_unfinished_changes(&mut self) {
         self.shared.changes_resume.store(true, Ordering::Relaxed);
         let deadline = self.lab.now() + PROCEDURE_LIMIT;
@@ -117,7 +117,7 @@ impl OperatorNode {
         }
     }
 
-    /// Until a change of members is complete, the controller may not list the new leader. The
+    /// Until a membership change is complete, the controller may not list the new leader. The
     /// ending goes on even if the change fails again, because a later one may have replaced it.
     async fn repeat_in_ending(
         &self,

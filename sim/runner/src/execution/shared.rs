@@ -50,7 +50,7 @@ pub struct Shared {
     /// Clients that have not completed all their operations in the plan.
     busy_clients: Mutex<BTreeSet<u32>>,
     busy_operators: AtomicU32,
-    /// The operators whose last change of members has failed, and whether they may repeat it now.
+    /// The operators whose last membership change has failed, and whether they may repeat it now.
     pub(super) unfinished_changes: AtomicU32,
     pub(super) changes_resume: AtomicBool,
     triggers_disarmed: AtomicBool,
