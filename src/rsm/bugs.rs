@@ -69,7 +69,6 @@ bugs! { ($) rsm OF_REQUESTS
     /// A leader appends another entry for each retry of a pending command. The leader also appends
     /// an entry for each read, although one entry could serve many reads. Results stay correct, but
     /// the cluster slows down.
-    /// Clients do not slow down their retries either.
     EachRetryIsLogged = "each-retry-is-logged" {
         layer: Service,
         difficulty: (Medium, because "the bug violates only liveness"),

@@ -19,6 +19,7 @@ use crate::compat::out_of_space::decode_response;
 use crate::pacing::{LARGE_MESSAGE, await_reply};
 use bytes::Bytes;
 use labrpc::{Env, Event, Index, Kind, NodeId, Time, settings};
+use large_request::Reminder;
 use patience::LeaderPatience;
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -396,12 +397,12 @@ impl<M: StateMachine> ServiceClerk<M> {
             let until = deadline.min(now + usual);
             let longer =
                 self.patience.time_for(server, usual, end.since(now)).filter(|_| needs_leader);
-            bug!(self, EachRetryIsLogged => let longer = None::<Duration>);
             let response = if is_large {
                 Box::pin(self.attempt_large((kind, body), end, &mut was_sent)).await
             } else if let Some(longer) = longer {
                 was_sent = true;
-                Box::pin(self.attempt_at_slow_leader((kind, body), end.min(now + longer))).await
+                let end = end.min(now + longer);
+                Box::pin(self.call_with_probes((kind, body), Reminder::Copy, end)).await
             } else {
                 was_sent = true;
                 let size = body.len();

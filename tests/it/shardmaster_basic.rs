@@ -119,9 +119,7 @@ fn each_configuration_is_created_once_and_survives_crashes_of_all_servers() {
 
 /// Returns all configurations up to number `last`, which must be the latest.
 async fn all_of(cluster: &MasterCluster, last: u64) -> Vec<ShardConfig> {
-    // With the default attempts, a series of lost replies could use up the deadline.
-    let patience = RetryPolicy { attempt_timeout: ms(60), ..RetryPolicy::default() };
-    let all = cluster.client(patience, move |mut clerk| async move {
+    let all = cluster.client_with_defaults(move |mut clerk| async move {
         let mut all = Vec::new();
         for num in (0..=last).map(ConfigNum) {
             all.push(clerk.query(Some(num)).await.unwrap());

@@ -3,6 +3,8 @@
 //! Where a clerk would repeat a small request, it sends a *probe*: a [`Request::Barrier`]. The
 //! probe follows the request through the link and through the log. So if the probe is answered
 //! first, the request or its reply is lost. Probes to the other servers find a new leader.
+//!
+//! A clerk waits for a slow leader in the same way, except that it repeats the request itself.
 
 use super::{FinalResponse, ServiceClerk, encoded};
 use crate::compat::out_of_space::decode_response;
@@ -19,6 +21,14 @@ fn probe_body() -> Bytes {
     encoded::<(), ()>(&Request::Barrier, 0)
 }
 
+/// What the presumed leader gets each time that a reply is overdue.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Reminder {
+    Probe,
+    /// The request again. It shares the log entry of the first copy, while a probe needs its own.
+    Copy,
+}
+
 impl<M: StateMachine> ServiceClerk<M> {
     /// One attempt at the presumed leader. Sets `was_sent` if it gets as far as the request.
     pub(super) async fn attempt_large(
@@ -28,24 +38,13 @@ impl<M: StateMachine> ServiceClerk<M> {
         was_sent: &mut bool,
     ) -> Option<FinalResponse<M>> {
         if self.should_probe_first(body.len() as u64) {
-            match self.call_with_probes((EXPORT, probe_body()), &self.servers, end).await? {
+            match self.call_with_probes((EXPORT, probe_body()), Reminder::Probe, end).await? {
                 Response::Committed(_) => {}
                 refusal => return Some(refusal),
             }
         }
         *was_sent = true;
-        self.call_with_probes((kind, body), &self.servers, end).await
-    }
-
-    /// One attempt at a leader that is slow. It gets no probes, because they would add to its load.
-    pub(super) async fn attempt_at_slow_leader(
-        &self,
-        request: (Kind, Bytes),
-        end: Time,
-    ) -> Option<FinalResponse<M>> {
-        let leader = self.presumed_leader();
-        let others = Vec::from_iter(self.servers.iter().copied().filter(|it| *it != leader));
-        self.call_with_probes(request, &others, end).await
+        self.call_with_probes((kind, body), Reminder::Probe, end).await
     }
 
     /// A probe costs a commit. That is worth it if the server has not answered the last request,
@@ -59,10 +58,10 @@ impl<M: StateMachine> ServiceClerk<M> {
     }
 
     /// Waits for the reply until `end`, or until no other server names this one as its leader.
-    async fn call_with_probes(
+    pub(super) async fn call_with_probes(
         &self,
         (kind, body): (Kind, Bytes),
-        probed: &[NodeId],
+        reminder: Reminder,
         end: Time,
     ) -> Option<FinalResponse<M>> {
         let env = &self.env;
@@ -77,7 +76,8 @@ impl<M: StateMachine> ServiceClerk<M> {
         let has_no_choice = self.servers.len() == 1 && body.len() as u64 >= LARGE_MESSAGE;
         let mut give_up = if has_no_choice { end } else { after(patience) };
         let size = body.len();
-        let mut call = env.start_call(server, kind, body, after(timeout));
+        let mut call = env.start_call(server, kind, body.clone(), after(timeout));
+        let gets_copies = |to: NodeId| to == server && reminder == Reminder::Copy;
         let mut probes = FuturesUnordered::new();
         let mut is_overtaken = false;
         let verdict = loop {
@@ -93,15 +93,24 @@ impl<M: StateMachine> ServiceClerk<M> {
                 Either::Left(Ok(reply)) => return decode_response(&reply, size),
                 Either::Left(Err(_)) if env.now() >= give_up => break None,
                 Either::Left(Err(_)) => {
-                    probes.extend(probed.iter().map(|server| self.probe(*server, end)));
+                    for &to in self.servers.iter() {
+                        if !gets_copies(to) {
+                            probes.push(self.ask(to, (EXPORT, probe_body()), end));
+                        } else if !env.receiving_from().contains(&to) {
+                            probes.push(self.ask(to, (kind, body.clone()), end));
+                        }
+                    }
                     call.reset(after(timeout));
                 }
                 Either::Right((from, response)) => match response {
+                    // An earlier copy may still be served.
+                    Some(Response::Busy) => {}
+                    Some(_) if gets_copies(from) => return response,
                     // Neighbours in a queue may swap places. A new probe is well behind.
                     Some(Response::Committed(_)) if from == server && !is_overtaken => {
                         is_overtaken = true;
                         probes.clear();
-                        probes.push(self.probe(server, end));
+                        probes.push(self.ask(server, (EXPORT, probe_body()), end));
                     }
                     Some(Response::Committed(_)) => break Some(Response::Unknown(Some(from))),
                     Some(Response::NotLeader(_)) if from == server => break response,
@@ -118,8 +127,14 @@ impl<M: StateMachine> ServiceClerk<M> {
         reply.map_or(verdict, |reply| decode_response(&reply, size))
     }
 
-    async fn probe(&self, server: NodeId, end: Time) -> (NodeId, Option<FinalResponse<M>>) {
-        let reply = self.env.call(server, EXPORT, probe_body(), end).await;
-        (server, reply.ok().and_then(|reply| labgob::decode(&reply).ok()))
+    async fn ask(
+        &self,
+        server: NodeId,
+        (kind, body): (Kind, Bytes),
+        end: Time,
+    ) -> (NodeId, Option<FinalResponse<M>>) {
+        let size = body.len();
+        let reply = self.env.call(server, kind, body, end).await;
+        (server, reply.ok().and_then(|reply| decode_response(&reply, size)))
     }
 }

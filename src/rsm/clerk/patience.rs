@@ -2,8 +2,8 @@
 //!
 //! A *slow* leader gets more time. If its disk needs longer for a sync than a clerk waits for a
 //! reply, no attempt would ever succeed. The clerk can tell such a leader from a dead one, because
-//! the other servers keep naming it. It doubles its wait each time, and meanwhile keeps asking them
-//! who leads.
+//! the other servers keep naming it. It doubles its wait each time. Meanwhile it keeps asking them
+//! who leads, and repeats the request at the usual pace, because lost replies look like slow ones.
 //!
 //! A leader that is *silent* or stays *busy* is passed over. It may be cut off from the majority,
 //! which has elected another. The servers on its side still name it, and so may a removed server.
@@ -40,7 +40,7 @@ impl LeaderPatience {
     /// How long to wait for this server, if it is a slow leader. One miss proves nothing, because
     /// the others also name a dead leader until their election timeout.
     ///
-    /// Lost replies look just like slow ones, so half of the time that is `left` stays for retries.
+    /// Half of the time that is `left` stays for other servers, since only a minority may name it.
     pub(super) fn time_for(
         &self,
         server: NodeId,
