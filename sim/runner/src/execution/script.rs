@@ -531,6 +531,13 @@ impl PlanRunner {
         }
     }
 
+    pub(crate) fn used_bytes(&self, node: NodeId, version: DiskVersion) -> u64 {
+        self.lab.view(|view| {
+            let disk = view.disk(node, version);
+            disk.files().filter_map(|file| disk.read(file)).map(|it| it.len() as u64).sum()
+        })
+    }
+
     async fn expect_disk(
         &mut self,
         on: &Selector,
@@ -543,16 +550,7 @@ impl PlanRunner {
             self.shared.spec.settings.contains_key(labrpc::settings::DISK_ROOM_LEFT.name);
         let version = if has_size { DiskVersion::Current } else { DiskVersion::Durable };
         let largest = |runner: &PlanRunner| {
-            let size = |node| {
-                runner.lab.view(|view| {
-                    let disk = view.disk(node, version);
-                    disk.files()
-                        .filter_map(|file| disk.read(file))
-                        .map(|content| content.len() as u64)
-                        .sum::<u64>()
-                })
-            };
-            on.iter().map(|node| (size(node), node)).max()
+            on.iter().map(|node| (runner.used_bytes(node, version), node)).max()
         };
         let demand = self.demand(timeout);
         let deadline = demand.deadline;

@@ -260,7 +260,8 @@ impl PlanRunner {
         let leaders = Vec::from_iter(all.groups.iter().filter_map(|group| self.leader_of(*group)));
         let running = self.up();
         self.begin_lasting_fault(LastingFault::FullDisk, running);
-        let used: BTreeMap<_, _> = running.iter().map(|it| (it, self.used_bytes(it))).collect();
+        let used = running.iter().map(|it| (it, self.used_bytes(it, DiskVersion::Current)));
+        let used = BTreeMap::from_iter(used);
         let writes = large_writes(all, free).into_iter().take(1).collect();
         self.shared.probes.assign(writer, writes, self.lab.now());
         self.lab.sleep(FULL_DISK_NOTICED).await;
@@ -288,17 +289,11 @@ impl PlanRunner {
         Ok(())
     }
 
-    fn used_bytes(&self, node: NodeId) -> u64 {
-        self.lab.view(|view| {
-            let disk = view.disk(node, DiskVersion::Current);
-            disk.files().filter_map(|file| disk.read(file)).map(|it| it.len() as u64).sum()
-        })
-    }
-
     /// Whether a server has shrunk its files so much that it can write entries again.
     fn has_freed_space(&self, node: NodeId, used_before: u64) -> bool {
         let setting = |setting: Setting| self.shared.spec.settings[setting.name];
-        let free = (setting(DISK_ROOM_LEFT) + used_before).saturating_sub(self.used_bytes(node));
+        let used = self.used_bytes(node, DiskVersion::Current);
+        let free = (setting(DISK_ROOM_LEFT) + used_before).saturating_sub(used);
         free > setting(ROOM_MARGIN_BYTES) / 4
     }
 
