@@ -474,8 +474,8 @@ impl Raft {
         if self.now >= self.leader.check_quorum_deadline {
             self.check_quorum();
         }
+        self.hand_over_if_disk_lags(); // Extension: slow_disk.
         if self.volatile.role == Role::Leader && self.now >= self.leader.heartbeat_deadline {
-            self.hand_over_if_disk_lags(); // Extension: slow_disk.
             self.broadcast_heartbeat();
         }
     }

@@ -9,34 +9,46 @@
 
 use crate::raft::bugs::bug;
 use crate::raft::core::Raft;
-use crate::raft::types::Index;
+use crate::raft::types::{Index, Role};
 use labrpc::{NodeId, Time};
 
-/// What was committed when the leader last looked at its disk.
+/// What the others had stored when the leader last looked at its disk.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct DiskCheck {
     at: Time,
-    committed: Index,
+    stored: Index,
 }
 
 impl Raft {
-    /// Starts a transfer if this disk still lacks an entry that a majority of the other servers
-    /// stored at least the longest election timeout ago.
+    /// Starts a transfer if this disk still lacks an entry that the other servers stored at least
+    /// the longest election timeout ago. Call this at each timeout, because frequent reads postpone
+    /// the one for heartbeats.
     pub(crate) fn hand_over_if_disk_lags(&mut self) {
-        let DiskCheck { at, committed } = self.disk_check;
-        if !self.config.check_quorum || self.now < at + self.config.election_timeout.1 {
+        let DiskCheck { at, stored } = self.disk_check;
+        let applies = self.config.check_quorum && self.volatile.role == Role::Leader;
+        if !applies || self.now < at + self.config.election_timeout.1 {
             return;
         }
-        self.disk_check = DiskCheck { at: self.now, committed: self.volatile.commit_index };
+        self.disk_check = DiskCheck { at: self.now, stored: self.stored_by_others() };
         bug!(self.tuning, syncs::HUNG_LEADER_STAYS => return);
-        if self.persistent.log.durable() >= committed || self.leader.transfer.is_some() {
+        if self.persistent.log.durable() >= stored || self.leader.transfer.is_some() {
             return;
         }
-        let stored = |voter: &NodeId| self.leader.match_index(*voter);
-        let keeps_up = |voter: &NodeId| self.is_active(*voter) && stored(voter) >= committed;
-        if let Some(successor) = self.other_voters().into_iter().filter(keeps_up).max_by_key(stored)
-        {
+        let matched = |voter: &NodeId| self.leader.match_index(*voter);
+        let keeps_up = |voter: &NodeId| self.is_active(*voter) && matched(voter) >= stored;
+        let successor = self.other_voters().into_iter().filter(keeps_up).max_by_key(matched);
+        if let Some(successor) = successor {
             self.on_transfer(successor);
         }
+    }
+
+    /// The commit index, unless a voter needs a snapshot. That comes from this disk, so the others
+    /// may then be unable to commit anything, and the entries of any one of them count.
+    fn stored_by_others(&self) -> Index {
+        let voters = self.other_voters().into_iter();
+        let all = Vec::from_iter(voters.filter_map(|it| self.leader.progress.get(&it)));
+        let waits = all.iter().any(|it| self.needs_snapshot(it.next_index));
+        let matched = all.iter().filter(|_| waits).map(|it| it.match_index);
+        matched.fold(self.volatile.commit_index, Index::max)
     }
 }
