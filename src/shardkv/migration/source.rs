@@ -93,6 +93,11 @@ impl SourceClient {
     /// Repeats the delete command until the source acknowledges it.
     pub async fn delete(&mut self, shard: ShardId) {
         let command = GroupWrite::DeleteFrozenCopy { shard, config: self.source.config };
+        // No client waits for a deletion, and each repetition after its commit adds an entry.
+        let policy = &mut self.timing.retry_policy;
+        let patient = (policy.attempt_timeout * 4).min(policy.deadline / 2);
+        policy.attempt_timeout = policy.attempt_timeout.max(patient);
+        self.clerk.set_retry_policy(*policy);
         loop {
             match self.clerk.apply_idempotent(command.clone()).await {
                 Ok((_, GroupReply::Changed(_))) => return,
