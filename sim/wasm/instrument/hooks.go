@@ -29,6 +29,12 @@ func (r *rewriter) walk(root ast.Node) {
 			r.loop(node)
 		case *ast.SendStmt:
 			r.send(node)
+		case *ast.DeferStmt:
+			r.isPostponed[node.Call] = true
+			return true
+		case *ast.GoStmt:
+			r.isPostponed[node.Call] = true
+			return true
 		case ast.Expr:
 			return r.value(node)
 		default:
@@ -65,7 +71,7 @@ func (r *rewriter) value(e ast.Expr) (descends bool) {
 			}
 		}
 	case *ast.CallExpr:
-		return !r.builtin(e) && !r.lock(e)
+		return !r.lock(e) && (r.isPostponed[e] || !r.builtin(e) && !r.atomic(e) && !r.conversion(e))
 	default:
 		return true
 	}
@@ -187,7 +193,11 @@ func (r *rewriter) loop(statement *ast.RangeStmt) {
 }
 
 func (r *rewriter) send(statement *ast.SendStmt) {
-	r.walk(statement.Chan)
+	if r.maySynchronize(statement.Value) {
+		r.walk(statement.Chan)
+	} else {
+		r.around(statement.Chan, "ReadMap")
+	}
 	if is[*types.Struct](r, statement.Value) || is[*types.Pointer](r, statement.Value) && !r.info.Types[statement.Value].IsNil() {
 		r.around(statement.Value, "Sending")
 	} else {
@@ -195,7 +205,7 @@ func (r *rewriter) send(statement *ast.SendStmt) {
 	}
 }
 
-// builtin returns whether it has treated the call, as does lock.
+// builtin returns whether it has treated the call, as do atomic, conversion and lock.
 func (r *rewriter) builtin(call *ast.CallExpr) bool {
 	name, isName := call.Fun.(*ast.Ident)
 	if !isName || !r.info.Types[name].IsBuiltin() || len(call.Args) == 0 {
@@ -208,7 +218,7 @@ func (r *rewriter) builtin(call *ast.CallExpr) bool {
 		return false
 	case isMap && name.Name == "len":
 		r.around(first, "ReadMap")
-	case isMap && (name.Name == "delete" || name.Name == "clear"):
+	case name.Name == "close", isMap && (name.Name == "delete" || name.Name == "clear"):
 		r.around(first, "WriteMap")
 	case isSlice && len(rest) > 0 && (name.Name == "append" || name.Name == "copy"):
 		if (name.Name == "copy" || call.Ellipsis.IsValid()) && !is[*types.Slice](r, rest[0]) {
@@ -225,6 +235,33 @@ func (r *rewriter) builtin(call *ast.CallExpr) bool {
 		r.walk(argument)
 	}
 	return true
+}
+
+func (r *rewriter) atomic(call *ast.CallExpr) bool {
+	name, isSelector := call.Fun.(*ast.SelectorExpr)
+	if !isSelector || len(call.Args) == 0 {
+		return false
+	}
+	function, isFunction := r.info.Uses[name.Sel].(*types.Func)
+	address, isAddress := unparen(call.Args[0]).(*ast.UnaryExpr)
+	if !isFunction || !strings.HasPrefix(function.FullName(), "sync/atomic.") || !isAddress || r.maySynchronize(call.Args...) {
+		return false
+	}
+	r.insert(address.Pos(), probe+".Atomic(")
+	r.operands(address.X)
+	r.insert(address.End(), fmt.Sprintf(", %d, %t)", r.siteOf(address.X), strings.HasPrefix(function.Name(), "Load")))
+	for _, argument := range call.Args[1:] {
+		r.walk(argument)
+	}
+	return true
+}
+
+func (r *rewriter) conversion(call *ast.CallExpr) bool {
+	isToString := r.info.Types[call.Fun].IsType() && is[*types.Basic](r, call) && is[*types.Slice](r, call.Args[0])
+	if isToString {
+		r.around(call.Args[0], "ReadElements")
+	}
+	return isToString
 }
 
 var lockMethods = map[string]bool{

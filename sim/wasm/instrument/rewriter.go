@@ -33,10 +33,13 @@ type rewriter struct {
 	shared map[types.Object]bool
 	// The statements that another one may follow.
 	isInList map[ast.Stmt]bool
+	// The calls after defer and go. A hook around their arguments would run too early.
+	isPostponed map[*ast.CallExpr]bool
 }
 
 func (r *rewriter) rewrite(tree *ast.File, lacksGenerics bool) (text string, isChanged bool) {
 	r.file, r.shared, r.isInList = r.positions.File(tree.Package), r.sharedLocals(tree), map[ast.Stmt]bool{}
+	r.isPostponed = map[*ast.CallExpr]bool{}
 	var wrappers []string
 	for _, declaration := range tree.Decls {
 		r.function = r.own.Name()

@@ -59,12 +59,22 @@ func (g *goroutine) tick() {
 	chainEnds[g.chain], g.clock[g.chain], g.isPublished = lastTick, lastTick, false
 }
 
+// A use is reading or writing, perhaps atomically.
+type use uint8
+
+const (
+	reading    use = 0
+	writing    use = 1
+	atomically use = 2
+)
+
 type pastAccess struct {
-	time   uint32
-	site   Site
-	chain  uint8
-	bytes  uint8
-	writes bool
+	time     uint32
+	site     Site
+	chain    uint8
+	bytes    uint8
+	writes   bool
+	isAtomic bool
 }
 
 // wordHistory has the latest accesses to 8 bytes of memory.
@@ -81,16 +91,21 @@ var (
 	hasRace   bool
 )
 
-func access(pointer unsafe.Pointer, size uintptr, site Site, writes bool) {
+func access(pointer unsafe.Pointer, size uintptr, site Site, how use) {
 	g, from, cycle := enter(pointer)
 	if from == 0 || size == 0 {
 		leave()
 		return
 	}
+	writes, isAtomic := how&writing != 0, how&atomically != 0
+	if isAtomic {
+		// The operation follows this call, and its order counts for its own access.
+		g.synchronize(from, true, false)
+	}
 	if g.isPublished || g.clock[g.chain] != chainEnds[g.chain] {
 		g.tick()
 	}
-	now := pastAccess{time: g.clock[g.chain], site: site, chain: g.chain, writes: writes}
+	now := pastAccess{time: g.clock[g.chain], site: site, chain: g.chain, writes: writes, isAtomic: isAtomic}
 	end := from + uint32(min(size, longestAccess))
 	for at := from; at < end; at = at&^7 + 8 {
 		word := at / 8
@@ -115,12 +130,13 @@ func (history *wordHistory) add(g *goroutine, now *pastAccess) {
 	for i := range history.past {
 		past := &history.past[i]
 		isOrdered := past.time <= g.clock[past.chain%chains]
-		if !isOrdered && past.bytes&now.bytes != 0 && (past.writes || now.writes) && !hasRace {
+		conflicts := (past.writes || now.writes) && !(past.isAtomic && now.isAtomic)
+		if !isOrdered && past.bytes&now.bytes != 0 && conflicts && !hasRace {
 			hasRace = true
 			reportRace(now.site.Number(), flag(now.writes), past.site.Number(), flag(past.writes))
 		}
 		// Whatever would race with such an access also races with the new one.
-		if isOrdered && past.bytes&^now.bytes == 0 && (now.writes || !past.writes) {
+		if isOrdered && past.bytes&^now.bytes == 0 && (now.writes || !past.writes) && (past.isAtomic || !now.isAtomic) {
 			*past, replaced = pastAccess{}, past
 		} else if oldest.writes && !past.writes || oldest.writes == past.writes && past.time < oldest.time {
 			oldest = past

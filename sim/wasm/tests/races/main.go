@@ -21,6 +21,7 @@ type server struct {
 	log     []entry
 	votes   map[int]bool
 	isReady atomic.Bool
+	dead    int32
 }
 
 var global int
@@ -79,6 +80,25 @@ var cases = map[string]func(s *server){
 			go locked(s, func() { s.a = true })()
 		}
 		inTurn(func() {}, locked(s, func() { s.term++ }), func() { use(s.term) })
+	},
+	"racy-atomic-write": func(s *server) {
+		inTurn(func() { atomic.StoreInt32(&s.dead, 1) }, func() { use(s.dead) })
+	},
+	"racy-atomic-read": func(s *server) {
+		inTurn(func() { s.dead = 1 }, func() { use(atomic.LoadInt32(&s.dead)) })
+	},
+	"racy-close": func(*server) {
+		terms := make(chan int, 1)
+		inTurn(func() { terms <- 1 }, func() { close(terms) })
+	},
+	"racy-string": func(*server) {
+		text := make([]byte, 2)
+		inTurn(func() { text[1] = 'a' }, func() { use(string(text)) })
+	},
+	"racy-two-timers": func(s *server) {
+		go func() { s.term++; <-time.After(time.Millisecond) }()
+		<-time.After(20 * time.Millisecond)
+		use(s.term)
 	},
 
 	"mutex":      func(s *server) { inTurn(locked(s, func() { s.term++ }), locked(s, func() { s.term++ })) },
@@ -146,6 +166,16 @@ var cases = map[string]func(s *server){
 				s.term++
 			}
 		})
+	},
+	"atomic-functions": func(s *server) {
+		add := func() { atomic.AddInt32(&s.dead, 1) }
+		inTurn(func() { s.dead = 1; add() }, func() { use(atomic.LoadInt32(&s.dead)) }, add)
+	},
+	"close-after-send": func(*server) {
+		terms := make(chan int)
+		defer close(terms)
+		go func() { terms <- 1 }()
+		<-terms
 	},
 	"sync-map-and-pool": func(*server) {
 		var all sync.Map
