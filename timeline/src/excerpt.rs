@@ -3,9 +3,10 @@
 //! This module only chooses the line. Its caller decides whether the file can be trusted, and reads
 //! it.
 
+use crate::calls::{CallText, mentions};
+use crate::evidence::Evidence;
 use crate::note::SimulatorNote;
-use crate::story::awaited_lane;
-use crate::{Causality, EventKind, Timeline, story};
+use crate::{Causality, EventKind, FailedCheck, Timeline, TimelineEvent, story};
 
 /// A line of source, and the event that it belongs to.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -21,46 +22,33 @@ pub struct Excerpt {
 }
 
 impl Excerpt {
-    /// The place in the message of the violation, or else that of the last key event with one.
+    /// The line that the run shows to be at fault. `None` if it shows none, as after most timeouts.
     pub fn of(timeline: &Timeline) -> Option<Excerpt> {
-        let violation = timeline.violation.as_ref()?;
+        let (violation, events) = (timeline.violation.as_ref()?, &timeline.events);
         if let Some(place) = first_place(&violation.detail) {
             return Some(Excerpt::at(place, "the first place in the message above".into()));
         }
-        let story = story(timeline);
-        let events = &timeline.events;
-        let noted = |at: &usize| match events[*at].simulator_note() {
-            Some(SimulatorNote::Tester(text)) => Some((first_place(text)?, *at)),
+        let of_event = |(at, role): (usize, &str)| {
+            let place = split(events[at].source.as_deref()?).filter(|it| !is_foreign(it.0))?;
+            Some(Excerpt::at(place, format!("{role} e{}", timeline.number(at))))
+        };
+        if let Some(evidence) = Evidence::of(timeline) {
+            return evidence.line.and_then(|(at, role)| of_event((at, &format!("{role} in"))));
+        }
+        let first_line = violation.detail.lines().next().unwrap_or_default();
+        let noted = |at: usize| match events[at].simulator_note() {
+            Some(SimulatorNote::Tester(text))
+                if mentions(first_line, &timeline.lanes[events[at].lane].name) =>
+            {
+                Some(Excerpt::at(
+                    first_place(text)?,
+                    format!("which e{} names", timeline.number(at)),
+                ))
+            }
             _ => None,
         };
-        if let Some((place, at)) = story.iter().rev().find_map(noted) {
-            return Some(Excerpt::at(place, format!("which e{} names", timeline.number(at))));
-        }
-        let lane = awaited_lane(timeline, violation).unwrap_or(events[violation.event].lane);
-        let causality = Causality::of(timeline);
-        // The line that sends a message is seldom the one that has decided on it.
-        let deciding = |at: usize| match events[at].kind {
-            EventKind::Send => Vec::from_iter(causality.step(at).filter(|it| *it < at)),
-            _ => vec![at],
-        };
-        let of_node = story.iter().filter(|at| events[**at].lane == lane);
-        let mut candidates = of_node.flat_map(|at| deciding(*at)).rev();
-        let is_go = |at: usize| events[at].source.as_ref().is_some_and(|it| it.contains(".go:"));
-        candidates.find_map(|at| {
-            let role = match events[at].kind {
-                // The line of a reply is that of its call.
-                EventKind::Receive if events[at].text.contains(" reply, ") && is_go(at) => {
-                    "the call that gets"
-                }
-                EventKind::Receive => "the handler of",
-                // The line that sends an entry to the service decides only on the order.
-                EventKind::Step if is_go(at) && violation.check != "apply-order" => return None,
-                EventKind::Step => "the source of",
-                _ => return None,
-            };
-            let place = split(events[at].source.as_deref()?)?;
-            Some(Excerpt::at(place, format!("{role} e{}", timeline.number(at))))
-        })
+        (story(timeline).into_iter().rev().find_map(noted))
+            .or_else(|| deciding_events(timeline, violation).into_iter().find_map(of_event))
     }
 
     fn at((file, line): (&str, usize), role: String) -> Excerpt {
@@ -91,6 +79,50 @@ impl Excerpt {
     }
 }
 
+/// The events of the very step in which a node has failed a check, the latest first, each with the
+/// role of its line.
+fn deciding_events(timeline: &Timeline, violation: &FailedCheck) -> Vec<(usize, &'static str)> {
+    let (events, causality) = (&timeline.events, Causality::of(timeline));
+    // A check with a deadline fails at whatever event comes next.
+    let words = Vec::from_iter(violation.detail.lines().next().unwrap_or_default().split(' '));
+    let is_span = |word: &str| {
+        word.starts_with(char::is_numeric) && word.trim_end_matches([',', ';']).ends_with('s')
+    };
+    if words.windows(2).any(|it| ["for", "within", "after"].contains(&it[0]) && is_span(it[1])) {
+        return Vec::new();
+    }
+    let mut step = Vec::from_iter(causality.step(violation.event));
+    // After a sync, a node carries out what it has decided before.
+    let before_sync = causality.cause(step[0]).filter(|_| events[step[0]].kind == EventKind::Disk);
+    step.splice(..0, before_sync.into_iter().flat_map(|at| causality.step(at)));
+    let role = |at: usize| {
+        let is_go = events[at].source.as_ref()?.contains(".go:");
+        match events[at].kind {
+            _ if at > violation.event || events[at].lane == 0 => None,
+            // The line that sends an entry to the service decides only on the order.
+            EventKind::Step if !is_go || violation.check == "apply-order" => Some("the source of"),
+            EventKind::Receive if !is_go => Some("the handler of"),
+            _ => None,
+        }
+    };
+    step.into_iter().rev().filter_map(|at| Some((at, role(at)?))).collect()
+}
+
+/// The line to show beside an event. A message has the line that has made its reply, or else none:
+/// the line that sends a message is seldom the one that has decided on it.
+pub fn shown_source(event: &TimelineEvent) -> Option<&str> {
+    let source = event.source.as_deref().filter(|it| !is_foreign(it))?;
+    let is_reply = source.contains(".go:") && CallText::of(event).is_some_and(|it| it.is_reply);
+    (event.kind != EventKind::Send || is_reply).then_some(source)
+}
+
+/// Whether a file belongs to the laboratory or to a standard library.
+fn is_foreign(file: &str) -> bool {
+    let ours = ["labrpc/src/", "sim/runner/src/", "course/labs/src/", "course/tester/src/"];
+    ours.iter().any(|it| file.contains(it))
+        || ["runtime/", "sync/", "internal/", "/rustc/"].iter().any(|it| file.starts_with(it))
+}
+
 /// Reads `FILE:LINE` and `FILE:LINE:COLUMN`.
 fn split(place: &str) -> Option<(&str, usize)> {
     let end = [".rs:", ".go:"].iter().find_map(|it| place.find(it))? + 3;
@@ -98,14 +130,12 @@ fn split(place: &str) -> Option<(&str, usize)> {
     Some((&place[..end], digits.parse().ok()?))
 }
 
-/// The first place in Rust or Go code that a text names, outside Go's own library. A path begins a
+/// The first place in Rust or Go code that a text names, unless it is foreign. A path begins a
 /// line, or follows a parenthesis or the word `at`.
 fn first_place(text: &str) -> Option<(&str, usize)> {
-    let is_of_go =
-        |file: &str| ["runtime/", "sync/", "internal/"].iter().any(|it| file.starts_with(it));
     let parts = text.split(['\n', '(']).flat_map(|part| part.split(" at "));
     let places = parts.filter_map(|part| split(part.trim_start().trim_start_matches("at ")));
-    places.into_iter().find(|(file, _)| !is_of_go(file))
+    places.into_iter().find(|(file, _)| !is_foreign(file))
 }
 
 #[test]
@@ -115,6 +145,7 @@ fn a_place_is_found_in_a_panic_a_stack_and_a_note() {
         ("S1 panicked\n  runtime/x.go:1  panic\n  my labs/r.go:12  f", Some(("my labs/r.go", 12))),
         ("waits here:\n  chan send in applier (./raft.go:160)", Some(("./raft.go", 160))),
         ("they send at a/r.go:5 and at a/r.go:6", Some(("a/r.go", 5))),
+        ("S1 halts (at labrpc/src/sim/env.rs:198:5)", None),
         ("S1 commits #4 at 3.5s", None),
     ] {
         assert_eq!(first_place(text), place, "{text}");

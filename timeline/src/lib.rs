@@ -14,11 +14,14 @@
 
 #![warn(missing_docs)]
 
+mod calls;
 mod causality;
 mod compat;
+mod evidence;
 mod excerpt;
 mod explanation;
 pub mod export;
+mod lesson;
 pub mod lines;
 mod model;
 mod note;
@@ -40,7 +43,9 @@ pub use story::story;
 /// For the packages of shardlab. These items may change in any release.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::excerpt::Excerpt;
+    pub use crate::calls::IN_REPLY_TO;
+    pub use crate::excerpt::{Excerpt, shown_source};
+    pub use crate::lesson::choose_lesson;
     pub use crate::note::SimulatorNote;
-    pub use crate::story::{DELAYED, MALFORMED, story_within};
+    pub use crate::story::{DELAYED, FaultCounts, MALFORMED, Story, key_sentence};
 }

@@ -182,6 +182,10 @@ impl TimelineEvent {
     }
 }
 
+pub(crate) fn is_election(event: &TimelineEvent) -> bool {
+    event.kind != EventKind::Note && event.sets("role") == Some("leader")
+}
+
 /// A violated property. `E` refers to an event: by position, or in a file by id.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]

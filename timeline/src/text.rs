@@ -1,5 +1,7 @@
 //! Events as text for a terminal: a column for each server, and one for all clients.
 
+use crate::excerpt::shown_source;
+use crate::story::key_sentence;
 use crate::{EventKind, Timeline, TimelineEvent};
 use anstyle::{AnsiColor, Style};
 use std::fmt::Write as _;
@@ -63,10 +65,10 @@ pub fn sentences(timeline: &Timeline, events: &[usize]) -> String {
     let mut text = String::new();
     for &at in events {
         let event = &timeline.events[at];
-        let source = event.source.as_ref().filter(|_| event.kind != EventKind::Send);
+        let source = shown_source(event);
         let source = source.map_or(String::new(), |source| format!("  [{source}]"));
         let (number, seconds) = (format!("e{}", timeline.number(at)), seconds(event));
-        let sentence = printable(&(timeline.sentence(at) + &source));
+        let sentence = printable(&(key_sentence(timeline, at) + &source));
         let _ = writeln!(text, "{number:>9} {seconds:>10}  {sentence}");
     }
     text

@@ -5,6 +5,9 @@ use labrpc::sim::SimDuration;
 use sim_model::internal::{LockDelay, LockPlace, UserProgram};
 use sim_model::plan::Plan;
 
+/// Longer than the time between two messages that are sent together.
+const BRIEF: SimDuration = SimDuration::millis(4);
+
 /// Half of the runs have delays, at some of the places. Each place has its own random numbers, so a
 /// new lock in the code leaves the others as they are.
 pub(crate) fn draw(
@@ -12,6 +15,11 @@ pub(crate) fn draw(
     plan: &Plan,
     program: &dyn UserProgram,
 ) -> Vec<LockDelay> {
+    if program.interleaves_handlers(plan) {
+        let delay =
+            |lock: &LockPlace| LockDelay { before: lock.clone(), one_in: 1, at_most: BRIEF };
+        return program.locks().iter().map(delay).collect();
+    }
     if !program.tolerates_delays(plan) {
         return Vec::new();
     }

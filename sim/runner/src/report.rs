@@ -86,6 +86,7 @@ impl RunReport {
             self.outcome = RunOutcome::Violated(Box::new(wording.violation(*violation)));
         }
         self.sampled.retain(|choice| wording.is_familiar(choice));
+        self.not_checked.retain(|check| wording.can_have(check));
         self.unreached = self.unreached.into_iter().map(|it| wording.sentence(it)).collect();
         self
     }
@@ -115,6 +116,10 @@ impl RunReport {
             let (event, conflict) = (timeline.position(event).unwrap_or(last), conflict.collect());
             FailedCheck { check, detail, property, source, lesson, event, conflict }
         });
+        let lessons = self.recording.as_ref().zip(self.violation());
+        if let Some(lessons) = lessons.and_then(|(run, violation)| run.lessons(violation)) {
+            timeline::internal::choose_lesson(&mut timeline, &lessons);
+        }
         timeline
     }
 

@@ -87,7 +87,10 @@ impl Signature {
             || REWORDED.iter().fold(self.pattern.clone(), |it, (old, new)| it.replace(old, new));
         let has_moved =
             || with_earlier_paths(&failure.pattern).any(|it| it.contains(&self.pattern));
-        (self.check == ANY_CHECK || self.check == failure.check)
+        // Release 0.1.3 reported a student's wrong index as a lack of progress.
+        let was_progress =
+            self.check == "progress" && failure.pattern.ends_with("the command is committed at");
+        (self.check == ANY_CHECK || self.check == failure.check || was_progress)
             && (failure.pattern.contains(&self.pattern)
                 || failure.pattern.contains(&reworded())
                 || has_moved())

@@ -13,6 +13,9 @@ pub trait CodeObserver: Send + Sync {
     /// Names the line, as `file:line`, that causes the server's next event of this kind.
     fn locate(&self, act: CodeAct, line: Arc<str>);
 
+    /// Gives the content of the node's next message. Only a recorded run asks for the text.
+    fn announce(&self, _content: &dyn Fn() -> String) {}
+
     /// Adds an event. Returns false if the server has crashed.
     fn remark(&self, remark: CodeRemark) -> bool;
 }

@@ -34,4 +34,10 @@ pub trait UserProgram {
     fn tolerates_delays(&self, plan: &Plan) -> bool {
         LockDelay::is_fair_in(plan)
     }
+
+    /// Whether the plan gets a brief delay at each lock, in place of long ones at some. Then two
+    /// handlers that begin together take turns at each lock.
+    fn interleaves_handlers(&self, _plan: &Plan) -> bool {
+        false
+    }
 }

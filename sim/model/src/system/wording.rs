@@ -21,4 +21,17 @@ pub trait Wording {
     /// Whether the readers know all terms of a text. Recordings omit other fields, coverage marks
     /// and routine steps.
     fn is_familiar(&self, text: &str) -> bool;
+
+    /// The lessons for a rewritten violation, one for each usual cause, the likeliest first. A
+    /// report shows the first that fits its run.
+    #[doc(hidden)]
+    fn lessons(&self, _violation: &Violation) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Whether a check can apply to any program of this kind. Only then is its lack worth a note.
+    #[doc(hidden)]
+    fn can_have(&self, _check: &str) -> bool {
+        true
+    }
 }

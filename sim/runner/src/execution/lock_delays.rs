@@ -105,6 +105,16 @@ impl CodeObserver for BootObserver {
         });
     }
 
+    fn announce(&self, content: &dyn Fn() -> String) {
+        // The text comes from the code under test, which must not run while the ledger is locked.
+        if self.lab.with_ledger(|ledger| ledger.recording.is_some()) {
+            let announced = Some((self.env.id(), content()));
+            self.lab.with_ledger(|ledger| {
+                ledger.recording.iter_mut().for_each(|it| it.announced.clone_from(&announced));
+            });
+        }
+    }
+
     fn remark(&self, remark: CodeRemark) -> bool {
         self.lab.remark_from(&self.env, &remark)
     }

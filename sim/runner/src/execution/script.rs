@@ -225,7 +225,7 @@ impl PlanRunner {
             let Some((leader, _)) = leader else { break };
             match self.propose_and_wait(&mut attempts, (leader, &command), on, deadline).await {
                 Some(true) => return Ok(()),
-                Some(false) => {}
+                Some(false) => self.check_promises(&attempts)?,
                 None => self.lab.sleep(Duration::from_millis(20)).await,
             }
         }

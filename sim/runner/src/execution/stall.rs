@@ -62,6 +62,8 @@ pub(super) struct Attempts {
     accepted: Vec<Proposed>,
     /// The last leader that has not accepted the command, and whether it failed to answer.
     refusal: Option<(NodeId, bool)>,
+    /// Whether a proposal has returned no index. The command may still be in that server's log.
+    lacks_index: bool,
 }
 
 impl PlanRunner {
@@ -73,7 +75,14 @@ impl PlanRunner {
 
     pub(super) fn begin_attempts(&self, hash: u64, nodes: NodeSet) -> Attempts {
         let term = self.highest_term(nodes);
-        Attempts { hash, term, commit: None, accepted: Vec::new(), refusal: None }
+        Attempts {
+            hash,
+            term,
+            commit: None,
+            accepted: Vec::new(),
+            refusal: None,
+            lacks_index: false,
+        }
     }
 
     /// Proposes the command of these attempts once, and notes the answer.
@@ -88,6 +97,7 @@ impl PlanRunner {
         let index = self.propose_to(leader, command.clone()).await;
         let proposed = index.map(|index| Proposed { hash: attempts.hash, index, at: leader });
         attempts.accepted.extend(proposed);
+        attempts.lacks_index |= proposed.is_none();
         attempts.refusal = proposed.is_none().then(|| (leader, self.lab.now() >= late));
         proposed
     }
@@ -148,15 +158,35 @@ impl PlanRunner {
         self.lab.with_monitor(|known| known.committed_hash(*at, *index))
     }
 
-    /// A message and a lesson, if the answers to the proposals do not mean what they must.
-    fn broken_interface(&self, attempts: &Attempts) -> Option<(String, &'static str)> {
-        let Attempts { hash, commit, accepted, refusal, .. } = attempts;
-        let at = accepted.last().map(|it| it.at).or(refusal.map(|(node, _)| node))?;
-        let entries = (commit.as_ref()?.0 + 1..=self.progress(at).commit.0).map(Index);
+    /// The indexes at which a server knows the command of these attempts to be committed.
+    fn copies(&self, Attempts { hash, commit, .. }: &Attempts, at: NodeId) -> Vec<Index> {
+        let entries = commit.iter().flat_map(|it| it.0 + 1..=self.progress(at).commit.0);
         let holds = |index: &Index| {
             self.committed_hash(&Proposed { hash: 0, index: *index, at }) == Some(*hash)
         };
-        let copies = Vec::from_iter(entries.filter(holds));
+        entries.map(Index).filter(holds).collect()
+    }
+
+    /// Checks that a student's `start` has returned the index of each copy of the command. A second
+    /// proposal could hide a wrong index, because its entry may be where the first was promised.
+    pub(super) fn check_promises(&mut self, attempts: &Attempts) -> Result<(), Stop> {
+        let applies = self.shared.system.wording().is_some() && !attempts.lacks_index;
+        let Some(last) = attempts.accepted.last().filter(|_| applies) else { return Ok(()) };
+        let is_promised = |copy: &Index| attempts.accepted.iter().any(|it| it.index == *copy);
+        match self.copies(attempts, last.at).into_iter().find(|copy| !is_promised(copy)) {
+            Some(copy) => {
+                let (detail, lesson) = wrong_index(last, copy);
+                self.violate_for("agreement", detail, Cause::lesson(lesson))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// A message and a lesson, if the answers to the proposals do not mean what they must.
+    fn broken_interface(&self, attempts: &Attempts) -> Option<(String, &'static str)> {
+        let Attempts { accepted, refusal, .. } = attempts;
+        let at = accepted.last().map(|it| it.at).or(refusal.map(|(node, _)| node))?;
+        let copies = self.copies(attempts, at);
         // A leader may refuse commands shortly before it is deposed.
         let leads = |node| self.state_of(node).is_some_and(|(_, leads)| leads);
         let refusal = refusal.filter(|(node, is_late)| *is_late || leads(*node));
@@ -178,13 +208,7 @@ impl PlanRunner {
             (Some(last), _, Some(copy))
                 if accepted.iter().all(|it| !copies.contains(&it.index)) =>
             {
-                let detail = format!(
-                    "`start` of {} returns {}, but the command is committed at {copy}",
-                    last.at, last.index
-                );
-                let lesson = "`start` must return the index at which the command will be applied. \
-                              The first entry has index 1.";
-                Some((detail, lesson))
+                Some(wrong_index(last, *copy))
             }
             _ => None,
         }
@@ -218,6 +242,14 @@ impl PlanRunner {
             ),
         }
     }
+}
+
+fn wrong_index(Proposed { at, index, .. }: &Proposed, copy: Index) -> (String, &'static str) {
+    (
+        format!("`start` of {at} returns {index}, but the command is committed at {copy}"),
+        "`start` must return the index at which the command will be applied. The first entry has \
+         index 1.",
+    )
 }
 
 #[test]

@@ -61,6 +61,8 @@ pub struct Recording {
     insights: VecDeque<(u64, Insight)>,
     /// What is wrong with each malformed message, by its number.
     flaws: BTreeMap<u64, String>,
+    /// The content of the next message of this node.
+    pub(super) announced: Option<(NodeId, String)>,
     files: Vec<String>,
     /// By node: the position in `files` of the name that it used last.
     last_files: [usize; LAST_FILES],
@@ -134,6 +136,7 @@ enum MessageContent {
     Decoded(MessageSummary),
     Encoded(Bytes),
     Size(usize),
+    Announced(String),
 }
 
 /// What the laboratory knows at an event, but the event does not say.
@@ -170,6 +173,7 @@ impl Recording {
             has_output: false,
             insights,
             flaws: BTreeMap::new(),
+            announced: None,
             files,
             last_files,
             waiver_scopes: Vec::new(),
@@ -201,7 +205,10 @@ impl Recording {
                     Some(wire) => {
                         self.push(at, packet.from, source, message(MessageContent::Decoded(*wire)))
                     }
-                    None => self.push(at, packet.from, source, message(undecoded(&packet.body))),
+                    None => {
+                        let content = self.undecoded(packet);
+                        self.push(at, packet.from, source, message(content))
+                    }
                 }
             }
             Observed::Delivered { packet } => {
@@ -216,6 +223,14 @@ impl Recording {
                 self.push(at, node, source, Occurrence::Disk { act, file, bytes });
             }
             _ => self.add_other(at, seen, source),
+        }
+    }
+
+    fn undecoded(&mut self, Packet { from, body, .. }: &Packet) -> MessageContent {
+        match self.announced.take_if(|(node, _)| node == from) {
+            Some((_, content)) => MessageContent::Announced(content),
+            None if body.len() <= MAX_BODY => MessageContent::Encoded(body.clone()),
+            None => MessageContent::Size(body.len()),
         }
     }
 
@@ -308,14 +323,6 @@ impl Recording {
 fn arrived(packet: &Packet, dropped: Option<DropReason>) -> Occurrence {
     let Packet { number, from, copy: is_copy, .. } = *packet;
     Occurrence::Arrived { number, from, dropped, is_copy }
-}
-
-fn undecoded(body: &Bytes) -> MessageContent {
-    if body.len() <= MAX_BODY {
-        MessageContent::Encoded(body.clone())
-    } else {
-        MessageContent::Size(body.len())
-    }
 }
 
 #[inline(always)]

@@ -81,6 +81,15 @@ pub(super) fn line(text: &dyn std::fmt::Display) -> String {
     line
 }
 
+/// The start of the arguments of a call, for its reply.
+pub(super) fn shortened(arguments: &str) -> String {
+    const LETTERS: usize = 70;
+    match arguments.char_indices().nth(LETTERS) {
+        Some((end, _)) => format!("{}...", &arguments[..end]),
+        None => arguments.into(),
+    }
+}
+
 pub(super) fn loss(why: DropReason) -> &'static str {
     match why {
         DropReason::Random => "  (lost)",

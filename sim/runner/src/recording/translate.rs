@@ -13,11 +13,12 @@ use sim_model::internal::UserProgram;
 use sim_model::plan::Plan;
 use sim_model::system::kv::LogPosition;
 use sim_model::system::ring::RingStep;
-use sim_model::system::{DurableChange, Wording};
+use sim_model::system::{DurableChange, MessageClass, Wording};
+use sim_oracle::Violation;
 use sim_oracle::ring::{RingClientStep, describe};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use timeline::internal::MALFORMED;
+use timeline::internal::{IN_REPLY_TO, MALFORMED};
 use timeline::protocol::{ShardStates, Translator, vote_text};
 use timeline::{
     DeliveryOutcome, EventKind, LogCopy, NodeLane, StateChange, Timeline, TimelineEvent,
@@ -42,6 +43,7 @@ impl Recording {
             has_commits: (self.events())
                 .any(|it| matches!(it.what, Occurrence::Emitted(Event::Committed { .. }))),
             sent: BTreeMap::new(),
+            requests: BTreeMap::new(),
             invoked: BTreeMap::new(),
             first_applied: BTreeMap::new(),
             shards: BTreeMap::new(),
@@ -67,6 +69,11 @@ impl Recording {
         }
         builder.timeline.derive_outcomes();
         builder.timeline
+    }
+
+    /// The lessons that the system has for a violation.
+    pub(crate) fn lessons(&self, violation: &Violation) -> Option<Vec<String>> {
+        self.system.wording().map(|it| it.lessons(violation))
     }
 
     /// Whether the history of the clients must be linearizable.
@@ -128,6 +135,8 @@ struct TimelineBuilder<'a> {
     has_commits: bool,
     /// By number: the event that sent each message, and the message.
     sent: BTreeMap<u64, (usize, &'a SentMessage)>,
+    /// By caller and call: the arguments of each call of a student's service.
+    requests: BTreeMap<(NodeId, u64), String>,
     /// By lane and process: the invocation of the open operation.
     invoked: BTreeMap<(usize, u32), usize>,
     /// The event at which the first server applied each entry.
@@ -220,6 +229,13 @@ impl<'a> TimelineBuilder<'a> {
                 }
             }
             MessageContent::Size(bytes) => format!("{name}, {bytes} bytes"),
+            MessageContent::Announced(content) => format!("{name}, {content}"),
+        };
+        let content = match self.requests.get(&(message.to, message.call)) {
+            Some(request) if direction == Direction::Reply => {
+                format!("{content}{IN_REPLY_TO}{request})")
+            }
+            _ => content,
         };
         match self.recording.flaws.get(&message.number) {
             Some(flaw) => format!("{content}  ({MALFORMED}{flaw})"),
@@ -227,10 +243,23 @@ impl<'a> TimelineBuilder<'a> {
         }
     }
 
+    fn is_of_service(&self, kind: Kind) -> bool {
+        use MessageClass::{Append, Install, VoteRequest};
+        let system = &self.recording.system;
+        let is_of_raft = [Append, Install, VoteRequest].map(|it| system.kinds(it).contains(&kind));
+        system.wording().is_some() && system.as_black_box().is_some() && is_of_raft == [false; 3]
+    }
+
     fn sent(&mut self, lane: usize, message: &'a SentMessage) -> TimelineEvent {
         self.sent.insert(message.number, (self.timeline.events.len(), message));
         let held = if message.is_held { "  (held back)" } else { "" };
-        let text = self.content(message) + message.dropped.map_or(held, text::loss);
+        let content = self.content(message);
+        if message.direction == Direction::Request && self.is_of_service(message.kind) {
+            let arguments = content.split_once(", ").map_or("", |(_, arguments)| arguments);
+            let arguments = text::shortened(arguments);
+            self.requests.insert((NodeId(lane as u32), message.call), arguments);
+        }
+        let text = content + message.dropped.map_or(held, text::loss);
         TimelineEvent {
             peer: Some(node_name(self.plan, message.to).into()),
             outcome: message.dropped.map(outcome),

@@ -1,13 +1,22 @@
 //! Selects the few events that explain a failure.
 //!
-//! The selection is a heuristic. It takes the direct causes of the violation, the events that
-//! concern the entries, terms and keys that the check names, and the last faults and elections.
-//! A violation often involves two nodes that know nothing of each other, such as two leaders. So
-//! some of these events lie outside the causal past of the last one.
+//! The evidence comes first, and the rest is a heuristic. It takes the direct causes of the
+//! violation, the events that concern the entries, terms and keys that the check names, and the
+//! last faults and elections. A violation often involves two nodes that know nothing of each other,
+//! such as two leaders. So some of these events lie outside the causal past of the last one.
+
+mod faults;
+mod services;
+
+pub use faults::{FaultCounts, key_sentence};
 
 use crate::DeliveryOutcome::{Cut, Duplicated, Late, Lost};
+use crate::calls::mentions;
+use crate::evidence::Evidence;
+use crate::model::is_election;
 use crate::note::SimulatorNote;
 use crate::{Causality, EventKind, FailedCheck, StateChange, Timeline, TimelineEvent};
+use faults::{FaultKind, SETTINGS_END, joint_crashes, listed};
 use std::collections::BTreeSet;
 
 const FEWEST: usize = 5;
@@ -22,37 +31,103 @@ const RACE_WINDOW: u64 = 3_000_000;
 /// A story has the last delay note, and the one before it if the violation follows this soon.
 const DELAY_WINDOW: u64 = 300_000_000;
 
-/// Returns at most twelve events, in order, and at least five if the run has that many before its
-/// violation. For a run without a violation: its first faults and elections.
+/// Returns at most twelve events, in order. Unless they are about a student's service, they are at
+/// least five if the run has that many before its violation. For a run without a violation:
+/// its first faults and elections.
 pub fn story(timeline: &Timeline) -> Vec<usize> {
-    story_within(timeline, |_| true)
+    Story::of(timeline, None).within(|_| true).into_iter().collect()
 }
 
-/// Like [`story`], but leaves out the less telling events as far as `fits` demands.
-pub fn story_within(timeline: &Timeline, fits: impl Fn(&BTreeSet<usize>) -> bool) -> Vec<usize> {
-    let events = &timeline.events;
-    let Some(violation) = &timeline.violation else {
-        // The faults of the first millisecond are settings, such as the rates of clocks.
-        let is_fault = |at: usize| events[at].time >= 1_000_000 && timeline.begins_fault(at);
-        let notable = (0..events.len()).filter(|at| is_election(&events[*at]) || is_fault(*at));
-        return notable.take(MOST).collect();
-    };
-    let threads = threads(timeline, violation);
-    let mut chosen = BTreeSet::from([violation.event]);
-    // The threads take turns, so that a long one does not crowd out the others.
-    for event in (0..MOST).flat_map(|turn| threads.iter().filter_map(move |it| it.get(turn))) {
-        if chosen.len() < MOST && chosen.insert(*event) && chosen.len() > FEWEST && !fits(&chosen) {
-            chosen.remove(event);
-        }
+/// The candidates for the key events of a run.
+pub struct Story<'a> {
+    timeline: &'a Timeline,
+    /// The most telling comes first.
+    candidates: Vec<usize>,
+    /// Whether they are the answers of a student's service.
+    pub is_of_service: bool,
+}
+
+impl<'a> Story<'a> {
+    /// If the faults of a shrunk run are known, no other kind of fault is a candidate.
+    pub fn of(timeline: &'a Timeline, needed: Option<FaultCounts>) -> Story<'a> {
+        let events = &timeline.events;
+        let Some(violation) = &timeline.violation else {
+            let is_fault = |at: usize| events[at].time >= SETTINGS_END && timeline.begins_fault(at);
+            let notable = (0..events.len()).filter(|at| is_election(&events[*at]) || is_fault(*at));
+            return Story {
+                timeline,
+                candidates: notable.take(MOST).collect(),
+                is_of_service: false,
+            };
+        };
+        let of_service = services::threads(timeline, violation);
+        let is_of_service = of_service.is_some();
+        let threads = match of_service {
+            Some(own) => {
+                // Raft has delays all the time, and seldom does one explain a wrong answer.
+                let is_of_raft = |at: &usize| {
+                    let source = events[*at].source.as_deref().unwrap_or_default();
+                    source.split('/').rev().nth(1).is_some_and(|it| ["raft", "raft1"].contains(&it))
+                };
+                let mut remarks = remarks(timeline, violation);
+                remarks.iter_mut().for_each(|it| it.retain(|at| !is_of_raft(at)));
+                [remarks, own].concat()
+            }
+            None => threads(timeline, violation),
+        };
+        // The threads take turns, so that a long one does not crowd out the others.
+        let in_turns = (0..MOST).flat_map(|turn| threads.iter().filter_map(move |it| it.get(turn)));
+        let is_needed = |at: &&usize| {
+            let kind =
+                FaultKind::of(&events[**at]).filter(|_| events[**at].kind == EventKind::Fault);
+            kind.zip(needed).is_none_or(|(kind, needed)| needed.has(kind))
+        };
+        let mut candidates = vec![violation.event];
+        candidates.extend(Evidence::of(timeline).into_iter().flat_map(|it| it.events));
+        candidates.extend(in_turns.filter(is_needed));
+        // One crash stands for all that happen with it.
+        let mut seen = BTreeSet::new();
+        candidates.retain(|at| seen.insert(*joint_crashes(timeline, *at).first().unwrap_or(at)));
+        Story { timeline, candidates, is_of_service }
     }
-    let earlier = || (0..violation.event).rev();
-    for event in earlier().filter(|at| events[*at].kind == EventKind::Step).chain(earlier()) {
-        if chosen.len() >= FEWEST {
-            break;
+
+    /// Like [`story`], but leaves out the less telling events as far as `fits` demands.
+    pub fn within(&self, fits: impl Fn(&BTreeSet<usize>) -> bool) -> BTreeSet<usize> {
+        let mut chosen = BTreeSet::new();
+        for event in &self.candidates {
+            if chosen.len() < MOST
+                && chosen.insert(*event)
+                && chosen.len() > FEWEST
+                && !fits(&chosen)
+            {
+                chosen.remove(event);
+            }
         }
-        chosen.insert(event);
+        let earlier = || (0..self.timeline.violation.as_ref().map_or(0, |it| it.event)).rev();
+        let is_step = |at: &usize| self.timeline.events[*at].kind == EventKind::Step;
+        for event in earlier().filter(is_step).chain(earlier()) {
+            if chosen.len() >= FEWEST || self.is_of_service {
+                break;
+            }
+            chosen.insert(event);
+        }
+        chosen
     }
-    chosen.into_iter().collect()
+
+    /// The faults and the key events that `shown` lacks, as in `2 crashes and 1 other key event`.
+    pub fn omitted(&self, shown: &BTreeSet<usize>) -> Option<String> {
+        let is_fault = |at: usize| self.timeline.events[at].kind == EventKind::Fault;
+        let joint = shown.iter().flat_map(|at| joint_crashes(self.timeline, *at));
+        let covered = BTreeSet::from_iter(joint.chain(shown.iter().copied()));
+        let faults = FaultCounts::of(self.timeline, |at| is_fault(at) && !covered.contains(&at));
+        let mut phrases = faults.phrases();
+        match self.within(|_| true).difference(shown).filter(|at| !is_fault(**at)).count() {
+            0 => {}
+            1 => phrases.push("1 less telling event".into()),
+            more => phrases.push(format!("{more} less telling events")),
+        }
+        (!phrases.is_empty()).then(|| listed(phrases))
+    }
 }
 
 /// Lists of candidates. In each list, the most telling event comes first.
@@ -88,7 +163,7 @@ fn threads(timeline: &Timeline, violation: &FailedCheck) -> Vec<Vec<usize>> {
     };
     let contradicts =
         |it: &TimelineEvent| it.cause.is_some_and(|it| violation.conflict.contains(&it));
-    let mut threads = oddities(timeline, violation);
+    let mut threads = [remarks(timeline, violation), last_deeds(timeline, violation)].concat();
     threads.extend([
         causes.iter().copied().filter(is_telling).take(3).collect(),
         latest(4, &|_, it| it.kind == Return && contradicts(it)),
@@ -103,6 +178,7 @@ fn threads(timeline: &Timeline, violation: &FailedCheck) -> Vec<Vec<usize>> {
     }
     let is_odd = |send: usize| matches!(events[send].outcome, Some(Duplicated | Late));
     threads.extend([
+        latest(1, &|at, _| joint_crashes(timeline, at).len() > 1),
         latest(1, &|_, it| it.kind == Fault && is_named(it.lane)),
         latest(2, &|_, it| is_election(it) && in_group(it.lane)),
         latest(1, &|_, it| it.kind == Fault && it.lane == last.lane),
@@ -115,9 +191,8 @@ fn threads(timeline: &Timeline, violation: &FailedCheck) -> Vec<Vec<usize>> {
     threads
 }
 
-/// The threads that come first: what the laboratory has done, malformed messages, and the last
-/// deeds of the node for which a timeout has waited.
-fn oddities(timeline: &Timeline, violation: &FailedCheck) -> Vec<Vec<usize>> {
+/// The threads that come first: what the laboratory has done or noticed.
+fn remarks(timeline: &Timeline, violation: &FailedCheck) -> Vec<Vec<usize>> {
     let events = &timeline.events[..violation.event];
     let latest = |count, is: &dyn Fn(&TimelineEvent) -> bool| -> Vec<usize> {
         (0..events.len()).rev().filter(|at| is(&events[*at])).take(count).collect()
@@ -134,6 +209,16 @@ fn oddities(timeline: &Timeline, violation: &FailedCheck) -> Vec<Vec<usize>> {
     let delays = latest(2, &|it| it.kind == EventKind::Note && it.text.starts_with(DELAYED));
     let is_close = |at: &&usize| last.time.saturating_sub(events[**at].time) <= DELAY_WINDOW;
     threads.push(delays.iter().take(1).chain(delays.get(1).filter(is_close)).copied().collect());
+    threads
+}
+
+/// The last deeds of the node for which a timeout has waited.
+fn last_deeds(timeline: &Timeline, violation: &FailedCheck) -> Vec<Vec<usize>> {
+    let events = &timeline.events[..violation.event];
+    let latest = |count, is: &dyn Fn(&TimelineEvent) -> bool| -> Vec<usize> {
+        (0..events.len()).rev().filter(|at| is(&events[*at])).take(count).collect()
+    };
+    let mut threads = Vec::new();
     if let Some(lane) = awaited_lane(timeline, violation) {
         use EventKind::*;
         // The requests that a server turns away say little about its stall.
@@ -153,7 +238,7 @@ fn oddities(timeline: &Timeline, violation: &FailedCheck) -> Vec<Vec<usize>> {
 /// If the laboratory has ended the run after a wait: the node that its message blames. That is the
 /// first one after a semicolon, or else the first one outside a set. Likewise for a node that has
 /// panicked before its step had an event.
-pub(crate) fn awaited_lane(timeline: &Timeline, violation: &FailedCheck) -> Option<usize> {
+fn awaited_lane(timeline: &Timeline, violation: &FailedCheck) -> Option<usize> {
     let line = violation.detail.lines().next()?;
     let last = timeline.events[violation.event].lane;
     if last != 0 {
@@ -165,10 +250,6 @@ pub(crate) fn awaited_lane(timeline: &Timeline, violation: &FailedCheck) -> Opti
     let mut words = texts.flat_map(|text| text.split(|letter: char| !letter.is_alphanumeric()));
     words
         .find_map(|word| timeline.lanes.iter().position(|it| !word.is_empty() && *it.name == *word))
-}
-
-fn is_election(event: &TimelineEvent) -> bool {
-    event.kind != EventKind::Note && event.sets("role") == Some("leader")
 }
 
 /// The last events before `end` that concern a subject. Servers of Raft repeat each other's steps,
@@ -234,10 +315,4 @@ fn subjects(detail: &str) -> Vec<String> {
         }
     }
     subjects
-}
-
-/// Whether a text contains a word, and not only a longer word that begins with it.
-fn mentions(text: &str, word: &str) -> bool {
-    text.match_indices(word)
-        .any(|(at, _)| !text[at + word.len()..].starts_with(char::is_alphanumeric))
 }

@@ -1,0 +1,160 @@
+//! The story of a student's service: the answers that its servers have given about the key or the
+//! shard of a violation, and what has happened to these servers.
+
+use super::faults::{FaultKind, joint_crashes};
+use crate::calls::{
+    CallText, answers_to, horizon_of, mentions, operations_of, request_of, shard_of, steps_of,
+};
+use crate::model::is_election;
+use crate::{EventKind, FailedCheck, Timeline, TimelineEvent};
+use std::collections::BTreeSet;
+
+/// The checks that judge a server, and not what a client gets.
+const OF_SERVERS: &str = "panic data-race deadlock endless-loop memory-limit election-safety \
+    disk-size same-order submit-result submit-returns snapshot-state snapshot-due agreement";
+
+/// A server that takes longer for an answer, in nanoseconds, has waited for something.
+const AT_ONCE: u64 = 3_000_000;
+
+struct ServiceRun<'a> {
+    timeline: &'a Timeline,
+    horizon: usize,
+}
+
+/// Lists of candidates, as for any story. `None` if the violation is not one of a service.
+pub(super) fn threads(timeline: &Timeline, violation: &FailedCheck) -> Option<Vec<Vec<usize>>> {
+    let events = &timeline.events;
+    events.iter().find_map(CallText::answer)?;
+    if OF_SERVERS.split(' ').any(|it| it == violation.check) {
+        return None;
+    }
+    let run = ServiceRun { timeline, horizon: horizon_of(timeline, violation) };
+    let operations = operations_of(timeline, violation);
+    let mut threads = Vec::from_iter(operations.iter().map(|invoked| run.attempts(*invoked)));
+    let shard = shard_of(violation);
+    threads.extend(shard.map(|shard| run.moves_of(shard)).into_iter().flatten());
+    if threads.iter().all(Vec::is_empty) {
+        let tells =
+            |at: &usize| CallText::answer(&events[*at]).is_some_and(|it| !it.is_redirection());
+        threads.push(run.without_repetitions((0..=run.horizon).rev().filter(tells), 4));
+    }
+    if !violation.detail.contains('"') {
+        // The move of any shard may block the others.
+        let is_about_owner = violation.check == "one-owner";
+        let is_telling = |text: &str| !(is_about_owner && text.contains("shard "));
+        threads
+            .push(run.latest(3, |it| it.text.starts_with("controller ") && is_telling(&it.text)));
+    }
+    let servers = Vec::from_iter(threads.iter().flatten().map(|at| events[*at].lane));
+    threads.extend(run.fates(&servers));
+    Some(threads)
+}
+
+impl ServiceRun<'_> {
+    fn latest(&self, count: usize, is: impl Fn(&TimelineEvent) -> bool) -> Vec<usize> {
+        (0..=self.horizon).rev().filter(|at| is(&self.timeline.events[*at])).take(count).collect()
+    }
+
+    /// The first of these answers, without those that their group has given already.
+    fn without_repetitions(
+        &self,
+        answers: impl Iterator<Item = usize>,
+        count: usize,
+    ) -> Vec<usize> {
+        let Timeline { events, lanes, .. } = self.timeline;
+        let mut seen = BTreeSet::new();
+        let is_new = |at: &usize| {
+            let call = CallText::of(&events[*at]).map(|it| (it.name, it.content, it.arguments));
+            seen.insert((&lanes[events[*at].lane].group, call))
+        };
+        answers.filter(is_new).take(count).collect()
+    }
+
+    /// The last answer to an operation, and then the earlier ones that may have had an effect.
+    fn attempts(&self, invoked: usize) -> Vec<usize> {
+        let events = &self.timeline.events;
+        let redirects =
+            |at: &usize| CallText::of(&events[*at]).is_some_and(CallText::is_redirection);
+        let answers = answers_to(self.timeline, invoked).into_iter().rev();
+        let (redirections, mut telling): (Vec<_>, Vec<_>) = answers.partition(redirects);
+        let is_get = events[invoked].text.starts_with("invokes get");
+        // A lock or a controller reads much more than it writes.
+        let is_read =
+            |at: &usize| CallText::of(&events[*at]).is_some_and(|it| it.name.ends_with("Get"));
+        if let [_, earlier @ ..] = &mut telling[..] {
+            earlier.sort_by_key(is_read);
+        }
+        // Two equal answers to a write may mean two executions.
+        if is_get || telling.len() > 3 {
+            telling = self.without_repetitions(telling.into_iter(), if is_get { 1 } else { 3 });
+        }
+        if telling.len() < if is_get { 1 } else { 2 } {
+            // A deposed leader answers late, and may have logged the command.
+            let is_late = |at: &&usize| {
+                request_of(self.timeline, **at)
+                    .is_some_and(|it| events[**at].time > events[it].time + AT_ONCE)
+            };
+            let late = redirections.iter().take(50).find(is_late);
+            telling.extend(late.or(redirections.first().filter(|_| telling.is_empty())));
+        }
+        telling
+    }
+
+    /// The last steps of a shard. There are two threads, so that they get twice the room.
+    fn moves_of(&self, shard: i64) -> [Vec<usize>; 2] {
+        let all = steps_of(self.timeline, shard, self.horizon);
+        // Of equal answers, the first has had the effect.
+        let mut steps = self.without_repetitions(all.into_iter(), usize::MAX);
+        steps.reverse();
+        steps.truncate(6);
+        // The last step of a controller may have got no answer.
+        let word = format!("shard {shard}");
+        let is_noted = |it: &TimelineEvent| it.kind == EventKind::Note && it.lane != 0;
+        let noted = self.latest(1, |it| is_noted(it) && mentions(&it.text, &word));
+        if noted.first() > steps.first() {
+            steps.insert(0, noted[0]);
+        }
+        [0, 1].map(|first| steps.iter().copied().skip(first).step_by(2).collect())
+    }
+
+    /// What has happened to the servers that gave these answers, and to their groups.
+    fn fates(&self, servers: &[usize]) -> [Vec<usize>; 5] {
+        let lanes = &self.timeline.lanes;
+        let servers = Vec::from_iter(servers.iter().copied().filter(|it| !lanes[*it].client));
+        let in_groups = |lane: usize| {
+            servers.is_empty() || servers.iter().any(|it| lanes[*it].group == lanes[lane].group)
+        };
+        let is_of = |kind, it: &TimelineEvent| FaultKind::of(it) == Some(kind);
+        let mut crashes =
+            self.latest(usize::MAX, |it| is_of(FaultKind::Crash, it) && in_groups(it.lane));
+        crashes.dedup_by_key(|at| self.timeline.events[*at].time);
+        crashes.sort_by_key(|at| std::cmp::Reverse(joint_crashes(self.timeline, *at).len()));
+        crashes.truncate(2);
+        let restores = |it: &TimelineEvent| {
+            let is_snapshot = it.text.to_lowercase().starts_with("installsnapshot");
+            it.kind == EventKind::Receive
+                && is_snapshot
+                && !it.text.to_lowercase().contains("reply")
+        };
+        let is_of_shards = |it: &TimelineEvent| {
+            let name = it.text.strip_prefix("sets ").and_then(|it| it.split(' ').next());
+            let name = name.and_then(|it| it.split_once('.')).filter(|(of, _)| *of != "Raft");
+            let name = name.map(|(_, name)| name.to_lowercase()).unwrap_or_default();
+            it.source.is_some() && ["conf", "cfg", "shard"].iter().any(|word| name.contains(word))
+        };
+        let elections = self.latest(usize::MAX, |it| is_election(it) && in_groups(it.lane));
+        let group_of = |at: &usize| &lanes[self.timeline.events[*at].lane].group;
+        let replaces =
+            |at: &usize| elections.iter().any(|it| it < at && group_of(it) == group_of(at));
+        let changes = elections.iter().copied().filter(replaces);
+        let begins = |at: &usize| self.timeline.begins_fault(*at);
+        let cuts = self.latest(usize::MAX, |it| is_of(FaultKind::Partition, it));
+        [
+            crashes,
+            self.latest(1, |it| restores(it) && servers.contains(&it.lane)),
+            self.latest(2, |it| servers.first() == Some(&it.lane) && is_of_shards(it)),
+            changes.take(1).collect(),
+            cuts.into_iter().filter(begins).take(1).collect(),
+        ]
+    }
+}
