@@ -8,27 +8,36 @@ use super::{Finding, Job, RunCommands};
 use crate::oracle::Violation;
 use crate::runner::RunReport;
 use std::collections::{BTreeMap, BTreeSet};
-use timeline::internal::{Excerpt, story_within};
+use timeline::internal::{Excerpt, FaultCounts, Story};
 use timeline::text::{Screen, printable};
 use timeline::{EventKind, Timeline};
 
 /// With the other lines of a campaign, a report of this length fits into 40.
-const LINES: usize = 27;
+const LINES: usize = 26;
+/// The calls of a service need more room, and a student's report has no settings.
+const LINES_OF_SERVICE: usize = 38;
 const DETAIL_LINES: usize = 9;
 /// The checks that a flood of messages fails.
 const FLOODS: [&str; 3] = ["message-count", "resources", "budget-exceeded"];
 /// The kind of a flood is that of most of this many last messages.
 const FLOOD_MESSAGES: usize = 1_000;
 
-/// Whether a report has the table of the last events.
+/// What a report shows.
 #[derive(Clone, Copy)]
 pub(crate) struct ReportStyle {
+    /// Whether it has the table of the last events.
     last_events: bool,
+    /// The faults of a shrunk run. Other kinds of faults are no key events.
+    needed: Option<FaultCounts>,
 }
 
 impl ReportStyle {
-    pub(crate) const BRIEF: ReportStyle = ReportStyle { last_events: false };
-    pub(crate) const LONG: ReportStyle = ReportStyle { last_events: true };
+    pub(crate) const BRIEF: ReportStyle = ReportStyle { last_events: false, needed: None };
+    pub(crate) const LONG: ReportStyle = ReportStyle { last_events: true, needed: None };
+
+    pub(crate) fn needing(self, faults: FaultCounts) -> ReportStyle {
+        ReportStyle { needed: Some(faults), ..self }
+    }
 
     /// The report of a finding. The events come from `run`, a recorded repetition.
     pub(crate) fn report(
@@ -43,7 +52,7 @@ impl ReportStyle {
                 let more =
                     "add --last-events or --trace, or replace `replay` with `view` or `explain`";
                 let end = [command("Replay", &commands.of("replay")), command("More", more)];
-                brief_text((job, violation), run, end.into())
+                brief_text((job, violation), (run, self.needed), end.into())
             }
             _ => long_report(commands, (job, found), run, screen, excerpt_of),
         }
@@ -53,7 +62,7 @@ impl ReportStyle {
 /// The brief report, which closes with the lines of `end`.
 pub(crate) fn brief_text(
     (job, violation): (&Job, &Violation),
-    run: Option<&RunReport>,
+    (run, needed): (Option<&RunReport>, Option<FaultCounts>),
     end: Vec<String>,
 ) -> String {
     let timeline = run.map(RunReport::timeline).filter(|it| it.violation.is_some());
@@ -67,11 +76,11 @@ pub(crate) fn brief_text(
         after.extend(excerpt_of(timeline).iter().flat_map(excerpt_lines));
         after.extend(flood(timeline).iter().flat_map(|text| labelled("Traffic", text)));
     }
-    after.extend(labelled("Lesson", &violation.lesson));
+    let fitting = timeline.as_ref().and_then(|it| it.violation.as_ref()).map(|it| &it.lesson);
+    after.extend(labelled("Lesson", fitting.unwrap_or(&violation.lesson)));
     after.extend(run.and_then(own_settings).into_iter().flatten());
     after.extend(end);
-    let room = LINES.saturating_sub(before.len() + after.len());
-    let events = timeline.map(|timeline| key_events(&timeline, room));
+    let events = timeline.as_ref().map(|it| key_events(it, needed, before.len() + after.len()));
     joined([before, events.unwrap_or_default(), after].concat())
 }
 
@@ -99,8 +108,8 @@ pub(crate) fn detail_lines(detail: &str) -> Vec<String> {
     at_most(DETAIL_LINES, named.into_iter().chain(others).flat_map(lines_of).collect())
 }
 
-/// A title and the key events, in about this many lines.
-fn key_events(timeline: &Timeline, room: usize) -> Vec<String> {
+/// A title, the key events that fit beside the `other` lines of the report, and what they omit.
+fn key_events(timeline: &Timeline, needed: Option<FaultCounts>, other: usize) -> Vec<String> {
     let end = timeline.violation.as_ref().map_or(0, |it| it.event);
     // The note with which the runner ends a run repeats the message.
     let is_repeated =
@@ -109,11 +118,14 @@ fn key_events(timeline: &Timeline, room: usize) -> Vec<String> {
         let shown = events.iter().copied().filter(|at| *at != end || !is_repeated);
         event_lines(timeline, &shown.collect())
     };
-    let story = story_within(timeline, |events| lines(events).len() < room);
+    let story = Story::of(timeline, needed);
+    let room = if story.is_of_service { LINES_OF_SERVICE } else { LINES }.saturating_sub(other + 1);
+    let shown = story.within(|events| lines(events).len() < room);
     let number = timeline.number(end);
     let seconds = timeline.events[end].time as f64 / 1e9;
     let title = format!("  Key events (the run ends at e{number}, after {seconds:.3} s):");
-    std::iter::once(title).chain(lines(&story.into_iter().collect())).collect()
+    let omitted = story.omitted(&shown).map(|it| wrapped("    Not shown: ", 8, &it));
+    [vec![title], lines(&shown), omitted.unwrap_or_default()].concat()
 }
 
 /// The place and the line, as a compiler shows them.

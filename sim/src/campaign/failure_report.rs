@@ -73,8 +73,12 @@ pub fn finding_text(
 ) -> String {
     let mut text = String::new();
     let _ = writeln!(text, "{}", heading(job, found));
+    let report = report.filter(|_| !found.is_not_written()).map(|it| (it, it.timeline()));
+    let failed = report.as_ref().and_then(|(_, timeline)| timeline.violation.as_ref());
     match found {
-        Finding::Violation(violation) => text.push_str(&violation_text(violation)),
+        Finding::Violation(violation) => {
+            text += &violation_text(violation, failed.map_or(&violation.lesson, |it| &it.lesson));
+        }
         Finding::Hung { timeout, stderr } => {
             let _ = writeln!(text, "  {}", hung_text(*timeout));
             text.push_str(&stderr_text(stderr));
@@ -85,12 +89,11 @@ pub fn finding_text(
         }
         Finding::Diverged(divergence) => text.push_str(&divergence_text(divergence)),
     }
-    if let Some(report) = report.filter(|_| !found.is_not_written()) {
+    if let Some((report, timeline)) = report {
         if !report.sampled.is_empty() {
             let _ = writeln!(text, "  Sampled from the seed:");
             report.sampled.iter().for_each(|drawn| _ = writeln!(text, "      {drawn}"));
         }
-        let timeline = report.timeline();
         text += &events_text(&timeline, report.trace_level(), screen);
         text.extend(excerpt(&timeline).map(|it| format!("\n{}", joined(excerpt_lines(&it)))));
     }
@@ -172,11 +175,11 @@ fn stderr_text(stderr: &str) -> String {
     text
 }
 
-fn violation_text(violation: &Violation) -> String {
+fn violation_text(violation: &Violation, lesson: &str) -> String {
     let mut text = String::new();
     let _ = writeln!(text, "  {}", violation.detail);
-    let Violation { property, source, lesson, .. } = violation;
-    for (label, part) in [("Property", property), ("Source", source), ("Lesson", lesson)] {
+    let Violation { property, source, .. } = violation;
+    for (label, part) in [("Property", &**property), ("Source", source), ("Lesson", lesson)] {
         text += &joined(labelled(label, part));
     }
     text

@@ -1,8 +1,9 @@
 //! Fits the text of reports into a terminal.
 
 use std::collections::BTreeSet;
+use timeline::Timeline;
+use timeline::internal::{key_sentence, shown_source};
 use timeline::text::printable;
-use timeline::{EventKind, Timeline};
 
 /// The columns of a report. A command with a path may be longer, so that it can be pasted.
 pub(crate) const WIDTH: usize = 100;
@@ -69,9 +70,9 @@ pub(crate) fn event_lines(timeline: &Timeline, events: &BTreeSet<usize>) -> Vec<
     let lines = events.iter().flat_map(|&at| {
         let ((number, time), event) = (margin(at), &timeline.events[at]);
         let start = format!("    {number:>numbers$} {time:>times$}  ");
-        let sentence = printable(&timeline.sentence(at));
+        let sentence = printable(&key_sentence(timeline, at));
         let mut lines = at_most(3, wrapped(&start, start.len() + 4, &sentence));
-        if let Some(place) = event.source.as_ref().filter(|_| event.kind != EventKind::Send) {
+        if let Some(place) = shown_source(event) {
             add_place(&mut lines, start.len() + 4, &printable(place));
         }
         lines

@@ -13,7 +13,7 @@ use super::worker::{Task, TaskWatch, WorkerMessage};
 use super::{Job, Signature, Tested};
 use crate::runner::RunSummary;
 use crate::scenario::Suite;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
 use timeline::text::Screen;
@@ -67,7 +67,8 @@ struct Worker {
 /// the last one.
 type WorkerEvent = (usize, u64, Option<WorkerMessage>);
 
-type OnFinding<'a> = dyn FnMut(&Job, &Finding) + 'a;
+/// Returns whether the finding counts toward [`Options::max_failures`].
+type OnFinding<'a> = dyn FnMut(&Job, &Finding) -> bool + 'a;
 
 /// What a campaign does about a run that hangs.
 #[derive(Clone, Copy)]
@@ -104,7 +105,11 @@ pub fn run(
     mut on_finding: impl FnMut(&Job, &Finding),
 ) -> std::io::Result<CampaignSummary> {
     let place = RunPlace::Workers(HangPolicy::CONTINUES);
-    run_in(&place, &mut jobs, total, &CampaignRules::default(), options, &mut on_finding)
+    let counts = &mut |job: &Job, found: &Finding| {
+        on_finding(job, found);
+        true
+    };
+    run_in(&place, &mut jobs, total, &CampaignRules::default(), options, counts)
 }
 
 /// What the commands add to [`Options`].
@@ -119,6 +124,8 @@ pub struct CampaignRules<'a> {
     pub module: Option<&'a str>,
     /// Whether the runs in the JSON file count, and are not executed again.
     pub resumes: bool,
+    /// A run that fails this check is repeated without it, and may have a second finding.
+    pub looks_past: Option<&'a str>,
 }
 
 /// Like [`run`], in any place.
@@ -150,6 +157,9 @@ pub fn run_in(
         waiting: Vec::new(),
         hangs: HangPolicy::CONTINUES,
         stuck_job: None,
+        counted: 0,
+        looks_past: rules.looks_past,
+        second_looks: BTreeSet::new(),
         on_finding,
     };
     pool.results.known = KnownFailures::new(rules.known, rules.suites);
@@ -200,6 +210,11 @@ struct Pool<'a> {
     hangs: HangPolicy,
     /// The first job that ends the campaign under that policy, with its number.
     stuck_job: Option<(u64, Job)>,
+    /// The number of reported findings that count toward the limit.
+    counted: usize,
+    looks_past: Option<&'a str>,
+    /// The numbers of the jobs that run again without that check.
+    second_looks: BTreeSet<u64>,
     /// Findings that have not been reported yet, with the numbers of their jobs, in the order of
     /// the jobs.
     waiting: Vec<(u64, Job, Finding)>,
@@ -218,7 +233,7 @@ impl Pool<'_> {
 
     /// Whether workers get no new tasks.
     fn is_paused(&self) -> bool {
-        self.results.failures.len() + self.waiting.len() >= self.max_failures()
+        self.counted + self.waiting.len() >= self.max_failures()
             || self.stuck_job.is_some()
             || self.determinism.as_ref().is_some_and(DeterminismCheck::is_full)
     }
@@ -232,7 +247,7 @@ impl Pool<'_> {
     fn is_over(&self) -> bool {
         let failures = &self.results.failures;
         let is_stuck = |(_, job): &(u64, Job)| failures.last().is_some_and(|it| it.0 == *job);
-        failures.len() >= self.max_failures()
+        self.counted >= self.max_failures()
             || self.stuck_job.as_ref().is_some_and(is_stuck)
             || failures.iter().any(|it| it.1.is_not_written())
     }
@@ -247,7 +262,7 @@ impl Pool<'_> {
     fn is_about_to_end(&self) -> bool {
         let first_running = self.first_running();
         let ready = self.waiting.partition_point(|(nth, ..)| *nth < first_running);
-        self.results.failures.len() + ready >= self.max_failures()
+        self.counted + ready >= self.max_failures()
     }
 
     fn watch(&self) -> Option<TaskWatch> {
@@ -287,20 +302,24 @@ impl Pool<'_> {
             && self.workers[slot].runs < RUNS_PER_WORKER
         {
             let Some(job) = self.next_job()? else { break };
-            let task =
-                Task { id: self.next_id, job, spec: None, trace_file: None, watch: self.watch() };
-            let worker = &mut self.workers[slot];
-            if worker.tasks.is_empty() {
-                worker.since = Instant::now();
-            }
-            worker.runs += 1;
-            let sent = worker.process.send(&task);
-            worker.tasks.push_back((task.id, task.job));
-            if sent.is_err() {
-                break; // The worker died. Its reader will report that.
+            if !self.assign(slot, self.next_id, job) {
+                break;
             }
         }
         Ok(())
+    }
+
+    /// Returns false if the worker has died. Its reader will report that.
+    fn assign(&mut self, slot: usize, id: u64, job: Job) -> bool {
+        let task = Task { id, job, spec: None, trace_file: None, watch: self.watch() };
+        let worker = &mut self.workers[slot];
+        if worker.tasks.is_empty() {
+            worker.since = Instant::now();
+        }
+        worker.runs += 1;
+        let is_sent = worker.process.send(&task).is_ok();
+        worker.tasks.push_back((id, task.job));
+        is_sent
     }
 
     /// Runs until all jobs are done, there are enough failures, or Ctrl-C arrives. Returns why the
@@ -374,12 +393,36 @@ impl Pool<'_> {
         if let Some((task, job)) = worker.tasks.pop_front()
             && task == id
         {
-            self.add_run(id, job, summary)?;
+            if self.second_looks.remove(&id) {
+                self.add_second_look(id, job, summary);
+            } else {
+                self.add_run(id, job.clone(), summary)?;
+                self.look_past(slot, id, job, summary);
+            }
         }
         if self.workers[slot].runs >= RUNS_PER_WORKER && self.workers[slot].tasks.is_empty() {
             self.replace(slot)?;
         }
         Ok(())
+    }
+
+    fn look_past(&mut self, slot: usize, id: u64, mut job: Job, summary: &RunSummary) {
+        let check = summary.violation.as_ref().map(|it| &*it.check);
+        let is_finding = self.waiting.iter().any(|(nth, ..)| *nth == id);
+        if let Some(check) = check.filter(|it| is_finding && self.looks_past == Some(it)) {
+            job.disabled_checks.push(check.into());
+            self.second_looks.insert(id);
+            self.assign(slot, id, job);
+        }
+    }
+
+    /// The job has been counted as a failed run already.
+    fn add_second_look(&mut self, id: u64, job: Job, summary: &RunSummary) {
+        let Some(violation) = &summary.violation else { return };
+        match self.results.known.set_aside(id, &job, violation) {
+            Some(_) => self.results.known.take_back(id),
+            None => self.await_turn(id, job, Finding::Violation(violation.clone())),
+        }
     }
 
     fn add_run(&mut self, id: u64, job: Job, summary: &RunSummary) -> std::io::Result<()> {
@@ -425,7 +468,7 @@ impl Pool<'_> {
             let (on_finding, began) = (&mut self.on_finding, Instant::now());
             // The report may take seconds. If this fails, so does the next flush.
             _ = self.results.json.as_mut().map(ResultFile::flush);
-            self.progress.suspend(|| on_finding(&job, &found));
+            self.counted += usize::from(self.progress.suspend(|| on_finding(&job, &found)));
             self.results.reporting += began.elapsed();
             self.results.add_finding(nth, job, found);
         }
@@ -482,13 +525,8 @@ impl Pool<'_> {
     fn reassign_tasks(&mut self, slot: usize) -> std::io::Result<()> {
         let left = std::mem::take(&mut self.workers[slot].tasks);
         self.replace(slot)?;
-        let watch = self.watch();
-        let worker = &mut self.workers[slot];
         for (id, job) in left {
-            let task = Task { id, job, spec: None, trace_file: None, watch };
-            let _ = worker.process.send(&task); // If the worker died, its reader will report that.
-            worker.runs += 1;
-            worker.tasks.push_back((id, task.job));
+            self.assign(slot, id, job);
         }
         Ok(())
     }

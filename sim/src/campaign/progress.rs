@@ -82,8 +82,8 @@ impl CampaignProgress {
     }
 
     /// Hides the bar while `print` writes to the terminal.
-    pub fn suspend(&self, print: impl FnOnce()) {
-        self.bar.suspend(print);
+    pub fn suspend<T>(&self, print: impl FnOnce() -> T) -> T {
+        self.bar.suspend(print)
     }
 
     pub fn finish(&self) {

@@ -1,5 +1,5 @@
-//! Groups the failures of a campaign by signature. Saves the first of each group as a directory
-//! when it occurs, and reports it at the end.
+//! Groups the failures of a campaign by signature. Reports the first of each group when it occurs,
+//! and saves it as a directory.
 
 use super::terminal::plain_screen;
 use super::{program, show};
@@ -16,9 +16,11 @@ use crate::shrink::{self, Runner, Size};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
+use timeline::internal::FaultCounts;
 use timeline::page::RunPage;
 use timeline::text::Screen;
 
+pub const DATA_RACE: &str = "data-race";
 pub const PLAN_FILE: &str = "plan.json";
 /// `shrink` writes `plan.min.json`, and searches longer.
 const SHRUNK_FILE: &str = "shrunk.json";
@@ -26,7 +28,9 @@ const SHRUNK_FILE: &str = "shrunk.json";
 const STORY_FILE: &str = "story.txt";
 
 /// A campaign reports and saves this many distinct failures.
-const MAX_SAVED: usize = 5;
+const MAX_SAVED: usize = 10;
+/// If repetitions do not end a campaign, it names this many runs of each failure.
+const MAX_REPETITIONS: usize = 3;
 /// No failure is added to a directory with this many entries.
 const MAX_ENTRIES: usize = 100;
 const SHRINK_RUNS: u64 = 300;
@@ -55,16 +59,20 @@ pub struct FailureStore<'a> {
     pub jobs: usize,
     pub timeout: Duration,
     pub style: ReportStyle,
+    /// Whether only the first run of each failure counts toward the limit of the campaign.
+    pub counts_distinct: bool,
     pub distinct: Vec<DistinctFailure>,
 }
 
-/// The violations of one suite with one signature.
+/// The violations with one signature in one [scope](FailureStore::scope).
 pub struct DistinctFailure {
-    first: Job,
+    scope: String,
     signature: Signature,
+    /// That of the first run.
+    heading: String,
     runs: usize,
-    /// The report of the first run, with its files.
-    text: String,
+    /// The runs that were announced.
+    named: Vec<Job>,
 }
 
 /// Whether the run is one of the course. A student has no library, and no bug to set aside.
@@ -87,68 +95,93 @@ fn ignore_lines(signature: &Signature, all: &[Signature]) -> Vec<String> {
 }
 
 impl FailureStore<'_> {
-    /// Announces a finding. If it is a new violation, also saves it, because the campaign may be
-    /// killed before its end.
-    pub fn add(&mut self, job: &Job, found: &Finding) {
+    /// Announces a finding, and returns whether it counts toward the limit. A new violation is also
+    /// reported and saved, because the campaign may be killed before its end.
+    pub fn add(&mut self, job: &Job, found: &Finding) -> bool {
         let commands = RunCommands::of_job(&program(), job);
-        let title = heading(job, found);
-        let replay = commands.for_report(job, found);
-        show(format_args!("FOUND  {title}\n       Replay:  {replay}\n\n"));
-        let Finding::Violation(violation) = found else { return };
-        let signature = Signature::of(violation);
-        let is_same = |it: &&mut DistinctFailure| {
-            (&it.first.suite, &it.signature) == (&job.suite, &signature)
+        let (title, replay) = (heading(job, found), commands.for_report(job, found));
+        let announce = || show(format_args!("FOUND  {title}\n       Replay:  {replay}\n\n"));
+        let Finding::Violation(violation) = found else {
+            announce();
+            return true;
         };
+        let (scope, signature) = (self.scope(job, violation), Signature::of(violation));
+        let is_same = |it: &&mut DistinctFailure| it.scope == scope && it.signature == signature;
         if let Some(known) = self.distinct.iter_mut().find(is_same) {
-            return known.runs += 1;
+            known.runs += 1;
+            if !self.counts_distinct || known.runs <= MAX_REPETITIONS {
+                announce();
+                known.named.push(job.clone());
+            }
+            return !self.counts_distinct;
         }
+        announce();
         let text = if self.distinct.len() < MAX_SAVED {
             self.examine(&commands, job, found)
         } else {
             let detail = detail_lines(violation.detail.lines().next().unwrap_or_default());
-            joined([vec![title], detail, vec![layout::command("Replay", &replay)]].concat())
+            joined([vec![title.clone()], detail, vec![layout::command("Replay", &replay)]].concat())
         };
-        self.distinct.push(DistinctFailure { first: job.clone(), signature, runs: 1, text });
+        show(text + "\n");
+        let named = vec![job.clone()];
+        self.distinct.push(DistinctFailure { scope, signature, heading: title, runs: 1, named });
+        true
+    }
+
+    /// Where equal signatures probably have the same cause: in one suite, or in one lab of the
+    /// course. The later labs also meet the races and panics of the earlier ones.
+    fn scope(&self, job: &Job, violation: &Violation) -> String {
+        match (is_of_course(self.suites, job), &*violation.check) {
+            (false, _) => job.suite.clone(),
+            (true, DATA_RACE | "panic") => String::new(),
+            (true, _) => job.suite.chars().take(1).collect(),
+        }
     }
 
     /// Repeats a run with a recording, saves it, and returns its report.
     fn examine(&self, commands: &RunCommands, job: &Job, found: &Finding) -> String {
         let (suite, _) = job.find(self.suites).expect("the campaign ran this job");
+        let record = |spec: &RunSpec| {
+            run_watched(&suite.system, spec, Record::Everything, None, self.timeout)
+        };
         let spec = job.spec(self.suites);
-        let run = run_watched(&suite.system, &spec, Record::Everything, None, self.timeout);
-        let text = self.style.report(commands, (job, found), run.as_ref(), plain_screen());
+        let (run, mut style, mut lines) = (record(&spec), self.style, Vec::new());
         // Unwritten code leaves nothing to debug.
-        let Some(root) = self.root.filter(|_| !is_interrupted() && !found.is_not_written()) else {
-            return text;
-        };
-        let lines = match self.save(root, (suite, &spec), run.as_ref()) {
-            Ok(directory) => saved_lines(&directory),
-            Err(why) => labelled("Unsaved", &format!("`{}`: {why}", root.display())),
-        };
-        text + &joined(lines)
+        if let Some(root) = self.root.filter(|_| !is_interrupted() && !found.is_not_written()) {
+            match self.save(root, (suite, &spec), run.as_ref()) {
+                Ok(directory) => {
+                    lines.push(layout::command("Page", &how_to_open(&directory.join("run.html"))));
+                    let shrunk = RunSpec::parse(&read(&directory.join(SHRUNK_FILE))).ok();
+                    if let Some((shrunk, run)) =
+                        shrunk.and_then(|it| record(&it).map(|run| (it, run)))
+                    {
+                        let faults = FaultCounts::of(&run.timeline(), |_| true);
+                        lines.extend(smaller_lines(&shrunk, faults));
+                        style = style.needing(faults);
+                    }
+                }
+                Err(why) => lines = labelled("Unsaved", &format!("`{}`: {why}", root.display())),
+            }
+        }
+        style.report(commands, (job, found), run.as_ref(), plain_screen()) + &joined(lines)
     }
 
-    /// Prints a report of each distinct failure, and a line for each other one.
+    /// Sums up the violations, and reports the runs that hung, died or diverged.
     pub fn report(&self, results: &CampaignSummary) {
-        let is_unwritten = matches!(&*results.failures, [(_, found)] if found.is_not_written());
-        if !self.distinct.is_empty() && !is_unwritten {
-            let runs =
-                format_count(self.distinct.iter().map(|it| it.runs).sum::<usize>(), "failed run");
-            show(format_args!(
-                "{runs}, {}:\n",
-                format_count(self.distinct.len(), "distinct failure")
-            ));
+        let is_told = matches!(&*results.failures, [(job, _)] if is_of_course(self.suites, job));
+        if !self.distinct.is_empty() && !is_told {
+            show(self.overview() + "\n");
         }
         let mut others = Vec::new();
         let mut described = Vec::new();
         for (job, found) in &results.failures {
-            let text = match found {
-                Finding::Violation(_) => self.violation_text(job, is_unwritten),
-                _ => self.other_text((job, found), results, &mut described),
-            };
-            match text {
-                Some(text) => show(text + "\n"),
-                None => others.push((job, found)),
+            if let Finding::Violation(_) = found {
+                let is_repetition = self.distinct.iter().any(|it| it.named[1..].contains(job));
+                others.extend((is_repetition && !self.counts_distinct).then_some((job, found)));
+            } else if let Some(text) = self.other_text((job, found), results, &mut described) {
+                show(text + "\n");
+            } else {
+                others.push((job, found));
             }
         }
         if others.is_empty() {
@@ -163,18 +196,20 @@ impl FailureStore<'_> {
         show("\n");
     }
 
-    /// `None` if an earlier run has failed in the same way.
-    fn violation_text(&self, job: &Job, is_unwritten: bool) -> Option<String> {
-        let failure = self.distinct.iter().find(|it| it.first == *job)?;
-        let mut lines = Vec::new();
-        if failure.runs > 1 {
-            lines.push(layout::command("Runs", &format!("{} fail in this way", failure.runs)));
+    fn overview(&self) -> String {
+        let runs = self.distinct.iter().map(|it| it.runs).sum::<usize>();
+        let distinct = format_count(self.distinct.len(), "distinct failure");
+        let mut lines = vec![format!("{}, {distinct}:", format_count(runs, "failed run"))];
+        let all = Vec::from_iter(self.distinct.iter().map(|it| it.signature.clone()));
+        for DistinctFailure { signature, heading, runs, named, .. } in &self.distinct {
+            let more = (*runs > 1).then(|| format!(", and {} like it", runs - 1));
+            let (_, heading) = heading.split_once("  ").unwrap_or_default();
+            lines.push(format!("  {heading}{}", more.unwrap_or_default()));
+            if !is_of_course(self.suites, &named[0]) {
+                lines.extend(ignore_lines(signature, &all));
+            }
         }
-        if !is_unwritten && !is_of_course(self.suites, job) {
-            let all = Vec::from_iter(self.distinct.iter().map(|it| it.signature.clone()));
-            lines.extend(ignore_lines(&failure.signature, &all));
-        }
-        Some(failure.text.clone() + &joined(lines))
+        joined(lines)
     }
 
     /// The report of a run that hung, died or diverged. `None` if `described` has its kind.
@@ -293,17 +328,13 @@ fn read(file: &Path) -> String {
     userio::text::read(file, super::source::PLAN_LIMITS).unwrap_or_default()
 }
 
-/// The lines of a report that lead to the page and to the shrunk plan.
-fn saved_lines(directory: &Path) -> Vec<String> {
-    let mut lines = vec![layout::command("Page", &how_to_open(&directory.join("run.html")))];
-    if let Ok(spec) = RunSpec::parse(&read(&directory.join(SHRUNK_FILE))) {
-        let Size { faults, reactions, ops, steps, .. } = Size::of(&spec.plan);
-        let counts = [(faults + reactions, "fault"), (ops, "operation"), (steps, "step")];
-        let [faults, ops, steps] = counts.map(|(count, what)| format_count(count, what));
-        let text = format!("{SHRUNK_FILE} beside the page has {faults}, {ops} and {steps}");
-        lines.extend(labelled("Smaller", &text));
-    }
-    lines
+/// `faults` are those of the run, because a plan also has faults in its steps.
+fn smaller_lines(shrunk: &RunSpec, faults: FaultCounts) -> Vec<String> {
+    let Size { ops, steps, .. } = Size::of(&shrunk.plan);
+    let (ops, steps) = (format_count(ops, "operation"), format_count(steps, "step"));
+    let text =
+        format!("{SHRUNK_FILE} beside the page has {ops} and {steps}, and fails with {faults}");
+    labelled("Smaller", &text)
 }
 
 /// The command that shows a page in a browser, if this machine has one.

@@ -2,7 +2,7 @@
 
 use super::campaign_runs::CampaignRuns;
 use super::default_suites::LeftOut;
-use super::failures::{FailureStore, StyleArgs};
+use super::failures::{DATA_RACE, FailureStore, StyleArgs};
 use super::known::KnownArgs;
 use super::terminal::plain_screen;
 use super::unrepeatable::{RunArchive, UnrepeatableSuite, tell};
@@ -72,14 +72,14 @@ pub(super) struct CommonArgs {
     /// Resume an interrupted campaign, skipping the runs that are already in the --json file.
     #[arg(long, requires = "json")]
     resume: bool,
-    /// Save up to 5 distinct failures in this directory, each with its plan, report and HTML page.
+    /// Save up to 10 distinct failures in this directory, each with its plan, report and HTML page.
     #[arg(long, value_name = "DIR", default_value = "failures")]
     save_to: PathBuf,
     /// Do not save failures.
     #[arg(long, conflicts_with = "save_to")]
     no_save: bool,
-    /// Stop after N failures. If you omit this option, testing a course lab also stops as soon as
-    /// its code hangs [default: 10, or 1 with `hunt` or --bug].
+    /// Stop after N failed runs. Without this option, `run` stops after 10 distinct failures, or as
+    /// soon as the code of a course lab hangs. With `hunt` or --bug, the default is 1.
     #[arg(long, value_name = "N")]
     max_failures: Option<usize>,
     #[command(flatten)]
@@ -127,7 +127,7 @@ impl RunArgs {
         // A process can depend on any file, so its earlier results are never resumed.
         let rules = CampaignRules { module: suite.module(), ..CampaignRules::default() };
         let results =
-            campaign::run_in(&place, &mut jobs.iter(), total, &rules, &options, &mut |_, _| {})
+            campaign::run_in(&place, &mut jobs.iter(), total, &rules, &options, &mut |_, _| true)
                 .map_err(|error| error.to_string())?;
         if let Some(CutShort::Error(error)) = &results.cut_short {
             return Err(error.to_string());
@@ -195,7 +195,7 @@ fn suites_of<'a>(suites: &'a [Suite], chosen: &[(&'static str, &Scenario)]) -> V
 }
 
 /// Runs a campaign and reports its findings. After `duration`, workers get no new runs. The
-/// campaign stops after `default_failures` failures, unless `--max-failures` is given.
+/// campaign stops after `default_failures` distinct ones, unless `--max-failures` is given.
 /// `introduction` is printed when the first run starts, so an earlier error is the only output.
 pub(super) fn run_campaign(
     suites: &[Suite],
@@ -231,7 +231,10 @@ pub(super) fn run_campaign(
             && suites_of(suites, chosen).iter().all(|suite| suite.system.options().has_short_steps),
         screen: plain_screen(),
     });
+    let counts_distinct = common.max_failures.is_none() && default_failures > 1;
     let rules = CampaignRules {
+        // One race can end each run early, and hide all other mistakes.
+        looks_past: counts_distinct.then_some(DATA_RACE),
         repeated: common.repeat_seeds.saturating_mul(chosen.len() as u64),
         known: &known,
         suites,
@@ -244,6 +247,7 @@ pub(super) fn run_campaign(
         jobs: options.jobs,
         timeout: options.hang_after,
         style: common.style.chosen(),
+        counts_distinct,
         distinct: Vec::new(),
     };
     let add = &mut |job: &Job, found: &Finding| failures.add(job, found);

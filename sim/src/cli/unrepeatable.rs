@@ -86,7 +86,7 @@ impl RunArchive<'_> {
         write(&directory.join("report.txt"), printable(&text))?;
         if self.suite.needs_events(&violation.check) {
             let end = "  Real processes do not replay exactly. The files record this run.";
-            tell(&brief_text((job, violation), Some(report), vec![end.into()]));
+            tell(&brief_text((job, violation), (Some(report), None), vec![end.into()]));
         } else {
             tell(&format!("{}\n  {}\n", heading(job, &found), violation.detail));
         }
