@@ -36,6 +36,9 @@ pub struct RunSettings {
 /// Lets the tester delay a call before it is sent, or lose it: see [`Env::with_gate`].
 pub type CallGate = Arc<dyn Fn(NodeId, Kind) -> BoxFuture<'static, bool> + Send + Sync>;
 
+/// Gets the content of a call or a reply, just before it is sent.
+type Announcer = Arc<dyn Fn(&dyn Fn() -> String) + Send + Sync>;
+
 /// Decodes a request and starts its handler. `None`: the request cannot be decoded.
 type Handler = Arc<dyn Fn(&[u8]) -> Option<BoxFuture<'static, Bytes>> + Send + Sync>;
 type Handlers = Mutex<Vec<(Kind, Handler, SourceLine)>>;
@@ -47,6 +50,7 @@ pub struct Env {
     pub(crate) node: labrpc::Env,
     state: Arc<EnvState>,
     gate: Option<CallGate>,
+    announcer: Option<Announcer>,
 }
 
 struct EnvState {
@@ -62,7 +66,13 @@ impl Env {
     pub fn new(node: labrpc::Env, settings: RunSettings) -> Env {
         let rng = Mutex::new(node.rng("labs"));
         let state = Arc::new(EnvState { settings, rng, handlers: Mutex::default() });
-        Env { node, state, gate: None }
+        Env { node, state, gate: None, announcer: None }
+    }
+
+    /// The same environment, which tells the tester what each call and reply contains.
+    #[doc(hidden)]
+    pub fn with_announcer(self, announcer: Announcer) -> Env {
+        Env { announcer: Some(announcer), ..self }
     }
 
     /// The same environment, but each call first waits for `gate`, and is lost if the result is
@@ -128,7 +138,8 @@ impl Env {
             self.sleep(timeout).await;
             return None;
         }
-        let reply = self.node.call(to, A::KIND, crate::encode(args), self.now() + timeout).await;
+        let request = announced(self.announcer.as_ref(), args);
+        let reply = self.node.call(to, A::KIND, request, self.now() + timeout).await;
         reply.ok().map(|reply| crate::decode(&reply))
     }
 
@@ -139,9 +150,10 @@ impl Env {
     where
         F: Future<Output = A::Reply> + Send + 'static,
     {
+        let announcer = self.announcer.clone();
         let erased: Handler = Arc::new(move |body| {
-            let reply = handler(labgob::decode(body).ok()?);
-            Some(reply.map(|reply| crate::encode(&reply)).boxed())
+            let (reply, announcer) = (handler(labgob::decode(body).ok()?), announcer.clone());
+            Some(reply.map(move |reply| announced(announcer.as_ref(), &reply)).boxed())
         });
         self.add_handler(A::KIND, erased);
     }
@@ -169,6 +181,12 @@ impl Env {
     pub fn bug(&self, name: &str) -> bool {
         self.state.settings.bug.as_deref() == Some(name)
     }
+}
+
+/// Encodes the message that is sent next.
+fn announced(announcer: Option<&Announcer>, value: &impl Serialize) -> Bytes {
+    announcer.inspect(|announce| announce(&|| crate::content::of(value)));
+    crate::encode(value)
 }
 
 /// Accepts requests, and runs all their handlers in this one task.

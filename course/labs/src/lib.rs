@@ -13,6 +13,7 @@
 
 #![warn(missing_docs)]
 
+mod content;
 mod env;
 pub mod kv;
 pub mod lock;

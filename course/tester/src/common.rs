@@ -3,8 +3,10 @@
 use labrpc::{Direction, Kind, NodeId};
 use shardlab_labs::raft::{AppendOutcome, Message, RaftConfig};
 use shardlab_labs::{Env, RunSettings, Submission};
-use sim::plan::Knobs;
+use sim::plan::{Knobs, Plan};
+use sim::system::black_box::Referee;
 use sim::system::{BugInfo, MessageClass, MessageSummary};
+use std::sync::Arc;
 
 /// A submission in the tests of one part.
 #[derive(Clone, Copy)]
@@ -17,6 +19,14 @@ impl PartUnderTest {
     /// The environment of one boot of a node. `bug` is that of the plan.
     pub fn env(&self, node: labrpc::Env, bug: &Option<String>) -> Env {
         Env::new(node, RunSettings { part: self.part, bug: bug.clone() })
+    }
+
+    /// The same for a service, whose calls a trace shows with their contents.
+    pub fn service_env(&self, node: labrpc::Env, plan: &Plan, referee: &dyn Referee) -> Env {
+        match (referee.observer_of_code(&node), self.env(node, &plan.bug)) {
+            (Some(code), env) => env.with_announcer(Arc::new(move |it| code.announce(it))),
+            (None, env) => env,
+        }
     }
 
     /// The bugs that this part teaches.

@@ -7,6 +7,7 @@
 
 mod common;
 mod exact_put;
+mod key_group;
 mod kvraft;
 mod kvsrv;
 pub mod lessons;
@@ -30,16 +31,20 @@ pub use sim::serializability;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::exact_put::ExactPut;
+    pub use crate::key_group::KeyGroup;
     pub use crate::kvraft::counter::{CounterOp, CounterRun, CounterServer};
     pub use crate::kvraft::sizes::StoredSizes;
     pub use crate::kvraft::{TESTS as REPLICATED_TESTS, store::ReplicatedKvOp};
-    pub use crate::kvsrv::{SingleKvOp, TESTS as SINGLE_TESTS};
+    pub use crate::kvsrv::{LockStep, SingleKvOp, TESTS as SINGLE_TESTS};
+    pub use crate::lessons::name_shard;
     pub use crate::service_faults::{FaultSeries, millis_in, without_replies};
     pub use crate::services::{
         ControllerHandle, KeyClient, KeyStore, LockHandle, ServerRole, ServiceRun, ServiceTests,
         Services,
     };
-    pub use crate::shard::{CONFIG_STORE, FIRST_GROUP, TESTS as SHARDED_TESTS, ops::ShardOp};
+    pub use crate::shard::{
+        CONFIG_STORE, FIRST_GROUP, KEY_GROUP, TESTS as SHARDED_TESTS, ops::ShardOp,
+    };
 }
 
 use shardlab_labs::Submission;

@@ -24,8 +24,6 @@ pub struct ServiceTests {
     pub begin: fn(ServiceRun) -> Arc<dyn BlackBoxRun>,
     /// The checks besides those of the runner.
     pub checks: &'static [&'static CheckInfo],
-    /// Those of the checks that need [`Services::layers`].
-    pub checks_of_layers: &'static [&'static CheckInfo],
 }
 
 /// What the tests of each lab know about a run.

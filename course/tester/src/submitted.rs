@@ -58,7 +58,9 @@ impl BlackBox for SubmittedLab {
     }
 
     fn begin(&self, plan: Arc<Plan>, referee: Arc<dyn Referee>) -> Arc<dyn BlackBoxRun> {
-        let services = Arc::new(SubmittedRun { under_test: self.under_test, plan: plan.clone() });
+        let under_test = self.under_test;
+        let services =
+            Arc::new(SubmittedRun { under_test, plan: plan.clone(), referee: referee.clone() });
         (self.tests.begin)(ServiceRun { part: self.name(), plan, referee, services })
     }
 
@@ -82,6 +84,7 @@ impl BlackBox for SubmittedLab {
 struct SubmittedRun {
     under_test: PartUnderTest,
     plan: Arc<Plan>,
+    referee: Arc<dyn Referee>,
 }
 
 /// Creates the clerks of groups on the node of a client.
@@ -102,8 +105,8 @@ impl Services for SubmittedRun {
         node: labrpc::Env,
         role: ServerRole,
     ) -> Result<Option<LeaderProbe>, String> {
-        let SubmittedRun { under_test, plan } = &*self;
-        let env = under_test.env(node.clone(), &plan.bug);
+        let SubmittedRun { under_test, plan, referee } = &*self;
+        let env = under_test.service_env(node.clone(), plan, &**referee);
         let submission = &under_test.submission;
         let group = match role {
             ServerRole::Configurations if env.me() != CONFIG_STORE => return Ok(None),
@@ -132,7 +135,7 @@ impl Services for SubmittedRun {
     }
 
     fn client_env(self: Arc<Self>, node: labrpc::Env) -> Env {
-        self.under_test.env(node, &self.plan.bug)
+        self.under_test.service_env(node, &self.plan, &*self.referee)
     }
 
     fn key_client(

@@ -36,7 +36,6 @@ pub const TESTS: &ServiceTests = &ServiceTests {
         &ERROR_JUSTIFIED,
         &store::SPEED,
     ],
-    checks_of_layers: &[&SNAPSHOT_STATE, &SNAPSHOT_DUE],
 };
 
 /// The suite of one of the parts 4A to 4C.

@@ -4,14 +4,14 @@ use super::MAX_LOG_BYTES;
 use super::sizes::StoredSizes;
 use super::store::ReplicatedKvOp;
 use crate::exact_put::ExactPut;
-use crate::service_faults::{FaultSeries, MOMENT, hurry, millis_in, without_replies};
+use crate::key_group::KeyGroup;
+use crate::service_faults::{FaultSeries, MOMENT, hurry};
 use crate::workload::{KeyLoad, KeyOp, black_box_plan, client_with, custom};
 use Ingredient::{Losses, Partitions, Restarts, Snapshots, Wide};
-use labrpc::sim::{DurationRange, NetConditions, SimDuration};
+use labrpc::sim::{DurationRange, SimDuration};
 use sim::plan::{Action, KvOp, Plan, Selector};
 use sim::scenario::dsl::idle_client;
 use sim::scenario::{ELECTION_TIMEOUT, PlanBuilder, Scenario, unreliable_network};
-use sim::system::MessageClass;
 
 pub const SCENARIOS: &[Scenario] = &[
     Scenario::course(
@@ -82,7 +82,7 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario::extended(
         "4b-leader-changes",
         "Leaders are deposed while puts wait; a put that is committed anyway must not fail.",
-        leader_changes,
+        |builder| KeyGroup::ALONE.leader_changes(store_plan(builder, 3, None)),
     ),
     Scenario::extended(
         "4b-unusual-puts",
@@ -92,12 +92,12 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario::extended(
         "4b-stale-leader",
         "A leader is replaced without knowing; it must neither read nor refuse on its own.",
-        stale_leader,
+        |builder| KeyGroup::ALONE.stale_leader(store_plan(builder, 3, None), &mut builder.rng),
     ),
     Scenario::extended(
         "4b-outage",
         "Servers crash before they answer a put, some for many seconds; no clerk may give up.",
-        outage,
+        |builder| KeyGroup::ALONE.outage(store_plan(builder, 3, None), &mut builder.rng),
     ),
     Scenario::extended(
         "4b-no-leader",
@@ -268,22 +268,6 @@ fn one_partition(builder: &mut PlanBuilder) -> Plan {
     plan
 }
 
-/// The followers store a put, but their replies are lost. A follower then campaigns at once, so the
-/// leader answers `WrongLeader` before the clerk times out. The next leader commits the put.
-fn leader_changes(builder: &mut PlanBuilder) -> Plan {
-    let mut plan = store_plan(builder, 3, None);
-    plan.clients = vec![idle_client(Selector::All)];
-    for round in 0..4 {
-        plan.invoke(1, get("k")).await_completed(1, 2 * round + 1);
-        plan.lose("replies", MessageClass::AppendReply, Selector::All, Selector::Leader);
-        plan.invoke(1, custom(&KeyOp::Put("k".into()))).sleep(SimDuration::millis(10));
-        plan.act(Action::ClockJump { who: Selector::Followers.any(1), by: ELECTION_TIMEOUT });
-        plan.sleep(SimDuration::millis(10)).remove_rule("replies");
-        plan.await_completed(1, 2 * round + 2);
-    }
-    plan
-}
-
 fn snapshot_rpc(builder: &mut PlanBuilder) -> Plan {
     const KEYS: u32 = 50;
     let mut plan = store_plan(builder, 3, Some(MAX_LOG_BYTES));
@@ -327,47 +311,6 @@ fn unusual_puts(builder: &mut PlanBuilder, max_log_bytes: Option<u32>) -> Plan {
         }
     }
     plan.connect(late()).sleep(SimDuration::millis(300)).act(hurry(late())).sleep(MOMENT);
-    plan
-}
-
-/// The old leader has just committed an entry, and three clients still try it first.
-fn stale_leader(builder: &mut PlanBuilder) -> Plan {
-    let (mut plan, old) = (store_plan(builder, 3, None), || Selector::bound("old"));
-    let put_at = |key: &str, version| custom(&KeyOp::PutAt(key.into(), version));
-    plan.clients = vec![idle_client(Selector::All); 4];
-    plan.invoke(2, update("a")).await_completed(2, 1);
-    plan.invoke(3, get("a")).invoke(4, get("a")).await_completed(3, 1).await_completed(4, 1);
-    plan.bind("old", Selector::Leader).act(match builder.rng.chance(500_000) {
-        true => Action::DisconnectFromServers(old()),
-        false => Action::Cut { from: old().not(), to: old() },
-    });
-    plan.act(hurry(Selector::Followers.any(1))).wait_leader(old().not());
-    plan.invoke(1, put_at("a", 1)).invoke(1, put_at("b", 0)).await_completed(1, 2);
-    plan.invoke(2, get(builder.rng.pick::<&str>(&["a", "b"])));
-    plan.invoke(3, put_at("a", 2)).invoke(4, put_at("b", 1));
-    plan.await_completed(2, 2).await_completed(3, 2).await_completed(4, 2);
-    plan
-}
-
-/// The clerk's next answer comes from the very next server, or only after many rounds.
-fn outage(builder: &mut PlanBuilder) -> Plan {
-    let mut plan = store_plan(builder, 3, None);
-    plan.clients = vec![idle_client(Selector::All); 2];
-    for (who, round) in [(Selector::Leader, 0), (Selector::All, 1)] {
-        plan.invoke(1, update("k")).await_completed(1, 2 * round + 1);
-        plan.act(without_replies(&NetConditions::default()));
-        plan.invoke(1, custom(&KeyOp::Put("k".into())));
-        if builder.rng.chance(700_000) {
-            plan.sleep(MOMENT);
-        }
-        plan.power_off(who).act(Action::Net(NetConditions::default())).invoke(2, get("k"));
-        if round == 0 {
-            plan.act(hurry(Selector::Up.any(1))).await_completed(1, 2).await_completed(2, 1);
-        } else {
-            plan.sleep(millis_in(&mut builder.rng, 500..=40_000));
-        }
-        plan.restart(Selector::All);
-    }
     plan
 }
 

@@ -58,11 +58,15 @@ pub enum SingleKvOp {
     Key(KeyOp),
 }
 
+/// A step of a critical section.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum LockStep {
+    /// Take the lock with this name.
     Acquire(String),
+    /// Wait.
     Work(SimDuration),
+    /// Give it back.
     Release(String),
 }
 
@@ -72,7 +76,6 @@ pub const TESTS: &ServiceTests = &ServiceTests {
     check_plan,
     begin,
     checks: &[&ERROR_JUSTIFIED, &MUTUAL_EXCLUSION, &OPERATION_RETURNS],
-    checks_of_layers: &[],
 };
 
 /// The suite of lab 2.

@@ -10,6 +10,7 @@ mod vocabulary;
 pub use vocabulary::unknown_term;
 
 use crate::common::PartUnderTest;
+use shardlab_labs::shard::key_to_shard;
 use sim::oracle::{CheckInfo, Violation};
 use sim::system::{MessageSummary, Wording};
 use std::ops::RangeInclusive;
@@ -25,8 +26,9 @@ const MESSAGE_MATCHES_STATE: CheckInfo = CheckInfo::external(
      candidate. `Success` may only report an index that is in the log.",
 );
 
-/// Advice for a check in some parts. A part gets the advice of all its lessons, the last one first:
-/// the newest code is the likeliest to be wrong. It gets the last property and source.
+/// Advice for a check in some parts. A part has the advice of all its lessons, the last one first:
+/// the newest code is the likeliest to be wrong. A report shows the first that fits its run. A part
+/// has the last property and source.
 struct Lesson {
     check: &'static str,
     parts: RangeInclusive<&'static str>,
@@ -75,11 +77,8 @@ fn taught(part: &str, mut found: Violation) -> Violation {
         let Violation { detail, event, at, .. } = found;
         found = Violation { detail, event, at, ..without_detail(shown) };
     }
-    // The two differ only in when the tester stops waiting.
-    let check = if found.check == "availability" { "progress" } else { &found.check };
-    let all = [raft::LESSONS, services::LESSONS, liveness::LESSONS].into_iter().flatten();
     let mut advice = Vec::new();
-    for lesson in all.filter(|it| it.check == check && it.parts.contains(&part)) {
+    for lesson in lessons_of(part, &found) {
         advice.insert(0, lesson.advice);
         found.property = lesson.property.map_or(found.property, String::from);
         found.source = lesson.source.map_or(found.source, String::from);
@@ -88,11 +87,36 @@ fn taught(part: &str, mut found: Violation) -> Violation {
         found.lesson = advice.join(" ");
     }
     // The message of a panic is the student's own.
-    if check != "panic" {
+    if found.check != "panic" {
         let lines = found.detail.lines().map(|line| sentences::rewrite(part, line.into()));
         found.detail = Vec::from_iter(lines).join("\n");
     }
+    if ("5A"..="5C").contains(&part) {
+        name_shard(&mut found, key_to_shard);
+    }
     found
+}
+
+fn lessons_of(part: &str, found: &Violation) -> Vec<&'static Lesson> {
+    // The two differ only in when the tester stops waiting.
+    let check = if found.check == "availability" { "progress" } else { &found.check };
+    // The laboratory's own lesson is about this very mistake.
+    let is_explained = found.detail.starts_with("`start` of ");
+    let all = [raft::LESSONS, services::LESSONS, liveness::LESSONS].into_iter().flatten();
+    all.filter(|it| it.check == check && it.parts.contains(&part) && !is_explained).collect()
+}
+
+/// If a violation is about a key, adds its shard, so that the key events can follow the shard.
+#[doc(hidden)]
+pub fn name_shard(found: &mut Violation, shard_of: fn(&str) -> usize) {
+    let (first, rest) =
+        found.detail.split_at(found.detail.find('\n').unwrap_or(found.detail.len()));
+    let quoted = |start, end| Some(first.split_once(start)?.1.split_once(end)?.0);
+    let forms = [(" on \"", '"'), ("(\"", '"'), ("put of `", '`'), ("value of `", '`')];
+    let key = forms.into_iter().find_map(|(start, end)| quoted(start, end));
+    if let Some(key) = key.filter(|it| !it.contains(['\\', '.']) && found.check != "panic") {
+        found.detail = format!("{first}\n  \"{key}\" is in shard {}{rest}", shard_of(key));
+    }
 }
 
 impl Wording for PartUnderTest {
@@ -102,6 +126,10 @@ impl Wording for PartUnderTest {
 
     fn violation(&self, violation: Violation) -> Violation {
         taught(self.part, violation)
+    }
+
+    fn lessons(&self, violation: &Violation) -> Vec<String> {
+        lessons_of(self.part, violation).iter().rev().map(|it| it.advice.into()).collect()
     }
 
     fn sentence(&self, text: String) -> String {

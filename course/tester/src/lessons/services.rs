@@ -38,14 +38,19 @@ pub const LESSONS: &[Lesson] = &[
     .source("Herlihy and Wing, Linearizability"),
     lesson(
         "linearizability",
-        "4A"..="4C",
-        "If a get returns an old value, a server probably answered from its own state, but gets \
-         must go through `submit` too. If a refused put took effect, the clerk should have \
-         returned `Maybe`, since an attempt can succeed despite a timeout or `WrongLeader`.",
+        "4A"..="5C",
+        "Compare the answers in the key events. Each must come from `do_op`, for the very command \
+         that its handler has submitted, and `do_op` must check and raise the version in one step.",
     ),
     lesson(
         "linearizability",
-        "4C"..="4C",
+        "4A"..="5C",
+        "If a refused put took effect, the clerk should have returned `Maybe`, since an attempt \
+         can succeed despite a timeout or `WrongLeader`.",
+    ),
+    lesson(
+        "linearizability",
+        "4C"..="5C",
         "If writes vanish, check that `ApplyMsg::Snapshot` reaches `restore`, and that a snapshot \
          has all keys and versions. `restore` replaces the state, and does not merge.",
     ),
@@ -81,8 +86,9 @@ pub const LESSONS: &[Lesson] = &[
     lesson(
         "error-justified",
         "5A"..="5C",
-        "A group must refuse puts on a frozen shard. A clerk must remember an unanswered attempt \
-         after `WrongGroup`, and at the next group.",
+        "Compare the put with the move of its shard. If it had an effect before the freeze, the \
+         clerk must remember that attempt after `WrongGroup`, and at the next group. After the \
+         freeze, the group must refuse it.",
     ),
     lesson(
         "operation-returns",
@@ -135,11 +141,16 @@ pub const LESSONS: &[Lesson] = &[
     lesson(
         "one-owner",
         "5A"..="5C",
-        "Follow this shard through the trace. `change_config_to` calls `freeze_shard`, \
-         `install_shard` and `delete_shard` in this order, and publishes the configuration last. A \
-         snapshot must record which shards the group serves.",
+        "Follow the steps of this shard in the key events. `change_config_to` calls \
+         `freeze_shard`, `install_shard` and `delete_shard` in this order, and publishes the \
+         configuration last. Find the step that is missing, or that a group should have ignored.",
     )
     .source("the course, lab 5: freeze, install, delete"),
+    lesson(
+        "one-owner",
+        "5A"..="5C",
+        "A snapshot must record which shards the group serves, and `restore` must replace that.",
+    ),
     lesson(
         "one-owner",
         "5B"..="5C",
@@ -151,8 +162,7 @@ pub const LESSONS: &[Lesson] = &[
         "one-owner",
         "5C"..="5C",
         "A controller may move shards only if its put of the next configuration succeeded, so read \
-         the key after `Maybe`. A group must ignore a request whose `num` is older than its own \
-         for this shard.",
+         the key after `Maybe`.",
     ),
     lesson(
         "config-sequence",

@@ -33,6 +33,9 @@ pub const ONE_OWNER: CheckInfo = CheckInfo::external(
 
 /// The pause before a group that has not answered is asked again.
 const PROBE_PAUSE: Duration = Duration::from_millis(100);
+/// A clerk retries after `WrongGroup`, so an owner may refuse its shard for a moment, for example
+/// until it has applied its log after a restart.
+pub(super) const OWNER_PATIENCE: Duration = Duration::from_secs(3);
 
 /// The configurations that controllers were given, and those that queries have returned.
 #[derive(Default)]
@@ -100,7 +103,9 @@ impl ShardRun {
         let config = self.query(env).await;
         let Some(connect) = self.connect(env) else { return "not checked".into() };
         let gids = FIRST_GROUP..=self.plan.groups;
-        let served = join_all(gids.map(|gid| self.shards_served_by(env, &connect, gid))).await;
+        let owners = before.is_some_and(|it| it.is_settled).then_some(config.owners);
+        let probes = gids.map(|gid| self.shards_served_by(env, &connect, gid, owners));
+        let served = join_all(probes).await;
         let after = lock(&self.roster).lull();
         let Some(lull) = before.filter(|_| before == after) else {
             self.referee.unreached("the owners are not checked: a controller is running".into());
@@ -125,21 +130,27 @@ impl ShardRun {
         }
     }
 
-    /// For each shard, whether a group answers a get.
+    /// For each shard, whether a group answers a get. `owners` are those that must, if any must.
     async fn shards_served_by(
         &self,
         env: &Env,
         connect: &ConnectGroup,
         gid: Gid,
+        owners: Option<[Gid; SHARDS]>,
     ) -> [bool; SHARDS] {
         let mut clerk = connect(self.plan.group_servers(gid));
         let mut served = [false; SHARDS];
+        let mut patience = OWNER_PATIENCE;
         for (shard, is_served) in served.iter_mut().enumerate() {
             // No plan writes these keys, so the replies are small.
             let key = key_in(shard, 'p');
             *is_served = loop {
                 match clerk.get(&key).await {
                     Err(GroupError::Unknown) => env.sleep(PROBE_PAUSE).await,
+                    Err(_) if owners.is_some_and(|it| it[shard] == gid) && !patience.is_zero() => {
+                        patience = patience.saturating_sub(PROBE_PAUSE);
+                        env.sleep(PROBE_PAUSE).await;
+                    }
                     answer => break answer.is_ok(),
                 }
             };

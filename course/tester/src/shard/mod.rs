@@ -12,8 +12,9 @@ mod scenarios;
 mod shuttle;
 mod steps;
 
+use crate::key_group::KeyGroup;
 use crate::services::{ServerRole, ServiceRun, ServiceTests, Services};
-use crate::workload::{ERROR_JUSTIFIED, KvJudge, MaybePolicy};
+use crate::workload::{ERROR_JUSTIFIED, KvJudge, MaybePolicy, custom};
 use checks::{CONFIG_SEQUENCE, ConfigLedger, ONE_OWNER};
 use client::ShardClient;
 use controllers::ControllerRoster;
@@ -33,6 +34,9 @@ use steps::{INTENT_STORED, MOVE_ORDER, ONE_WINNER, StepLedger};
 pub const CONFIG_STORE: NodeId = NodeId(1);
 /// The group of configuration 1.
 pub const FIRST_GROUP: Gid = 2;
+/// That group, for the tests of lab 4.
+pub const KEY_GROUP: KeyGroup =
+    KeyGroup { group: Some(FIRST_GROUP), encode: |op| custom(&ops::ShardOp::Key(op)) };
 
 /// The tests of parts 5A to 5C.
 pub const TESTS: &ServiceTests = &ServiceTests {
@@ -48,7 +52,6 @@ pub const TESTS: &ServiceTests = &ServiceTests {
         &INTENT_STORED,
         &ONE_WINNER,
     ],
-    checks_of_layers: &[&ONE_OWNER, &STEP_EFFECT, &MOVE_ORDER, &INTENT_STORED, &ONE_WINNER],
 };
 
 /// The suite of one of the parts 5A to 5C.

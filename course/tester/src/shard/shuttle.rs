@@ -3,6 +3,7 @@
 //! The tester then knows what each group must answer after each step. It also repeats old steps in
 //! every state of the shard, which late messages would do only rarely.
 
+use super::checks::OWNER_PATIENCE;
 use super::ops::key_in;
 use super::steps::{MoveStep, MoveVerb};
 use super::{FIRST_GROUP, ShardRun};
@@ -138,9 +139,11 @@ impl Shuttle {
     }
 
     async fn get(&mut self, gid: Gid) -> Result<Option<(String, Version)>, GroupError> {
-        let key = self.key.clone();
+        let (key, began) = (self.key.clone(), self.env.now());
         loop {
+            let may_refuse = self.owner() == Some(gid) && self.env.now() < began + OWNER_PATIENCE;
             match self.clerk(gid).get(&key).await {
+                Err(GroupError::WrongGroup) if may_refuse => self.env.sleep(RETRY_PAUSE).await,
                 Err(GroupError::Unknown) => self.env.sleep(RETRY_PAUSE).await,
                 answer => return answer,
             }

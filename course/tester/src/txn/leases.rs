@@ -81,7 +81,7 @@ impl LeaseRun {
     }
 
     fn new_client(self: Arc<Self>, node: labrpc::Env, number: u32, to: &[NodeId]) -> LeaseClient {
-        let env = self.under_test.env(node, &self.plan.bug);
+        let env = self.under_test.service_env(node, &self.plan, &*self.referee);
         let new_clerk = |env| (self.under_test.submission.leased_kv_clerk)(env, to.to_vec());
         let keys = self.judge.clerk(number, &env, |env| {
             Box::new(VersionRecorder { run: self.clone(), inner: new_clerk(env) })
@@ -92,7 +92,7 @@ impl LeaseRun {
 
 impl BlackBoxRun for LeaseRun {
     fn boot(self: Arc<Self>, node: labrpc::Env) -> Result<Option<LeaderProbe>, String> {
-        let env = self.under_test.env(node, &self.plan.bug);
+        let env = self.under_test.service_env(node, &self.plan, &*self.referee);
         let (link, probe) =
             boot_raft(&self.under_test, &env, &self.plan.all_servers(), &self.plan)?;
         (self.under_test.submission.serve_leased_kv)(env, link);

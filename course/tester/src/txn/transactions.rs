@@ -139,7 +139,7 @@ impl TxnRun {
     }
 
     fn new_client(self: Arc<Self>, node: labrpc::Env, number: u32) -> TxnClient {
-        let env = self.under_test.env(node, &self.plan.bug);
+        let env = self.under_test.service_env(node, &self.plan, &*self.referee);
         let (clerk, gate) = self.new_clerk(&env);
         TxnClient { run: self, env, number, clerk, gate }
     }
@@ -155,7 +155,7 @@ impl TxnRun {
 impl BlackBoxRun for TxnRun {
     fn boot(self: Arc<Self>, node: labrpc::Env) -> Result<Option<LeaderProbe>, String> {
         let group = self.plan.group_of(node.id()).expect("only servers boot") as usize - 1;
-        let env = self.under_test.env(node.clone(), &self.plan.bug);
+        let env = self.under_test.service_env(node.clone(), &self.plan, &*self.referee);
         sizes::serve(&node, &env);
         let (link, probe) =
             boot_raft(&self.under_test, &env, &self.groups.servers[group], &self.plan)?;

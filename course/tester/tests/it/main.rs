@@ -4,6 +4,7 @@ mod false_errors;
 mod figure_2;
 mod lessons;
 mod reference;
+mod reports;
 mod rsm;
 mod shard;
 mod stuck;

@@ -3,11 +3,11 @@
 
 mod faults;
 
-use super::FIRST_GROUP;
 use super::ops::ControllerJob::{self, Join, JoinOrLeave, Leave, Recover};
 use super::ops::Interruption::{self, Crash, Partition, Pause};
 use super::ops::ShardOp::{self, CheckOwners, Query, Resume};
 use super::ops::key_in;
+use super::{FIRST_GROUP, KEY_GROUP};
 use crate::exact_put::ExactPut;
 use crate::workload::{KeyLoad, KeyOp, black_box_plan, client_with, custom, parse};
 use ShardNetwork::{Lossy, Reliable};
@@ -111,6 +111,21 @@ const MOVING_SHARDS: &[Scenario] = &[
         "5a-silent-group",
         "A group is down for seconds within a move; controller and clerks must try again.",
         faults::silent_group,
+    ),
+    Scenario::extended(
+        "5a-leader-changes",
+        "Leaders are deposed while puts wait; a put that is committed anyway must not fail.",
+        |builder| KEY_GROUP.leader_changes(cluster(builder, 2, Reliable)),
+    ),
+    Scenario::extended(
+        "5a-stale-leader",
+        "A leader is replaced without knowing; it must neither read nor refuse on its own.",
+        |builder| KEY_GROUP.stale_leader(cluster(builder, 2, Reliable), &mut builder.rng),
+    ),
+    Scenario::extended(
+        "5a-outage",
+        "Servers crash before they answer a put, some for many seconds; no clerk may give up.",
+        |builder| KEY_GROUP.outage(cluster(builder, 2, Reliable), &mut builder.rng),
     ),
     Scenario::swarm(
         "5a-swarm",

@@ -1,0 +1,93 @@
+//! The reports of labs 4 and 5 tell the story of the key or the shard that has failed.
+
+use futures::FutureExt;
+use shardlab_labs::kv::{KvClerk, PutError, Version};
+use shardlab_labs::rsm::RaftLink;
+use shardlab_labs::shard::{ConfigNum, GroupCall, GroupClerk, ShardGroup};
+use shardlab_labs::{Bytes, Env, NodeId, Submission};
+use sim::runner::Record;
+use sim::testing::execute_plan;
+use sim::timeline::internal::{Excerpt, key_sentence};
+use sim::timeline::{Timeline, story};
+
+fn first_failure(submission: Submission, scenario: &str, bug: &str) -> Timeline {
+    let suites = tester::suites(submission);
+    let (suite, scenario) =
+        suites.iter().find_map(|it| Some((it, it.scenario(scenario)?))).unwrap();
+    let plans = (0..10).map(|seed| suite.plan(scenario, seed, Some(bug)));
+    let mut runs = plans.map(|plan| execute_plan(&suite.system, &plan, Record::Everything));
+    runs.find(|run| run.violation().is_some()).expect(bug).timeline()
+}
+
+fn key_events(timeline: &Timeline) -> Vec<String> {
+    story(timeline).into_iter().map(|at| key_sentence(timeline, at)).collect()
+}
+
+#[test]
+fn the_key_events_have_the_steps_of_a_lost_shard_with_their_contents() {
+    let run = first_failure(solution::submission(), "5c-partition-recovery", "freeze-not-fenced");
+    let detail = &run.violation.as_ref().unwrap().detail;
+    let shard = detail.split("shard ").nth(1).unwrap().split(',').next().unwrap();
+    let arguments = &format!("(to shard:{shard} num:");
+    let events = key_events(&run);
+    let is_freeze = |it: &&String| it.contains("FreezeShard reply, Ok(") && it.contains(arguments);
+    assert!(events.iter().filter(is_freeze).count() > 1, "{events:#?}");
+    assert_eq!(Excerpt::of(&run), None);
+}
+
+#[test]
+fn a_crash_of_all_servers_is_one_key_event_and_its_lesson_is_about_snapshots() {
+    let run = first_failure(solution::submission(), "5a-shutdown", "snapshot-omits-ownership");
+    let events = key_events(&run);
+    assert!(events.iter().any(|it| it.contains("S11 and S12: CRASH")), "{events:#?}");
+    assert!(run.violation.unwrap().lesson.starts_with("A snapshot must"));
+}
+
+/// The service of lab 4 as a group that keeps all its shards.
+struct KeepingGroup(Box<dyn KvClerk>);
+
+impl ShardGroup for KeepingGroup {
+    fn serve(env: Env, raft: RaftLink, _: bool) {
+        (solution::submission().serve_replicated_kv)(env, raft);
+    }
+
+    fn clerk(env: Env, servers: Vec<NodeId>) -> Box<dyn GroupClerk> {
+        Box::new(KeepingGroup((solution::submission().replicated_kv_clerk)(env, servers)))
+    }
+}
+
+impl GroupClerk for KeepingGroup {
+    fn get<'a>(&'a mut self, key: &'a str) -> GroupCall<'a, Option<(String, Version)>> {
+        self.0.get(key).map(Ok).boxed()
+    }
+
+    fn put<'a>(
+        &'a mut self,
+        key: &'a str,
+        value: &'a str,
+        version: Version,
+    ) -> GroupCall<'a, Result<(), PutError>> {
+        self.0.put(key, value, version).map(Ok).boxed()
+    }
+
+    fn freeze_shard(&mut self, _: usize, _: ConfigNum) -> GroupCall<'_, Option<Bytes>> {
+        unreachable!("no shard moves")
+    }
+
+    fn install_shard(&mut self, _: usize, _: Bytes, _: ConfigNum) -> GroupCall<'_, ()> {
+        unreachable!("no shard moves")
+    }
+
+    fn delete_shard(&mut self, _: usize, _: ConfigNum) -> GroupCall<'_, ()> {
+        unreachable!("no shard moves")
+    }
+}
+
+#[test]
+fn a_group_that_reads_its_own_state_fails_and_no_move_is_blamed() {
+    let submission = solution::submission().with_shard_group::<KeepingGroup>();
+    let violation =
+        first_failure(submission, "5a-stale-leader", "get-skips-log").violation.unwrap();
+    assert_eq!(violation.check, "linearizability");
+    assert!(violation.lesson.contains("without a word from any other server"), "{violation:?}");
+}
