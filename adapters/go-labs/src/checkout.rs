@@ -32,6 +32,8 @@ pub(crate) struct GoCheckout {
     pub has_changed_persister: bool,
     /// False until 2020.
     pub has_speed_test: bool,
+    /// Whether a client holds two locks of lab 2 at once. False until 2025.
+    pub nests_locks: bool,
     /// Whether plans delay goroutines at locks.
     pub has_delays: bool,
     /// The methods that can handle a call, each with its file and line. Those of a service have the
@@ -156,6 +158,8 @@ impl GoCheckout {
             replicates_configurations: controller.contains("/kvraft1\""),
             has_leases: controller.contains("Clnt,leasesbool)"),
             has_speed_test: of_store.is_empty() || of_store.contains("speed"),
+            nests_locks: (packages.get("lock"))
+                .is_none_or(|it| it.tests.is_empty() || it.tests.contains("Nested")),
             has_changed_persister: ["snapshot != nil", "len(snapshot)"]
                 .iter()
                 .any(|it| persister.contains(it)),

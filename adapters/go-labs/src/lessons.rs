@@ -22,3 +22,14 @@ pub const LAB_INTERFACE: &CheckInfo = &CheckInfo::external(
 
 /// Checks, words of the message, the first part to which the advice applies, and the advice.
 pub type Advice = (&'static [&'static str], &'static str, &'static str, &'static str);
+
+pub const UNORDERED_SAVES: Advice = (
+    &["data-race"],
+    "`persister`",
+    "2",
+    "Call `Save` while you still hold the lock. Otherwise an older state can be saved after a \
+     newer one, and a restart then forgets a vote or an entry.",
+);
+
+pub const OWN_PANIC: &str = "Either a type or a function of the skeleton differs from what \
+    shardlab expects, or shardlab has a bug. If you have changed none of them, please report this.";

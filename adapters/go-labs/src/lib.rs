@@ -14,6 +14,7 @@ mod answers;
 mod build;
 mod calls;
 mod checkout;
+mod counters;
 mod extensions;
 mod files;
 mod frames;

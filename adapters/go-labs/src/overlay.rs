@@ -6,7 +6,7 @@ use crate::files::{PERSISTER_FILES, read, test_files};
 use crate::go_text::compact;
 use crate::imports::UsedFile;
 use crate::labs::{Design, Lab};
-use crate::{extensions, imports, registrations};
+use crate::{counters, extensions, imports, registrations};
 use sim_wasm::internal::{PROBE_PACKAGE, ProbeSetup};
 use sim_wasm::{GUEST_PACKAGE, GoBuild};
 use std::collections::BTreeMap;
@@ -71,6 +71,10 @@ pub(crate) fn build_of(
     // Since 2026, the course gives each server a process of its own.
     if !(code.contains("TesterClnt") || sources.raft().tester.contains("TesterClnt")) {
         registrations::repeat_at_start(&mut texts);
+        for package in &packages {
+            let file = Path::new(package.directory).join("shardlabcounters.go");
+            overlay.extend(counters::file_for(&package.own, module).map(|it| (file, Some(it))));
+        }
     }
     for UsedFile { path, source, .. } in used {
         overlay.extend(texts.remove(&path).filter(|it| *it != source).map(|it| (path, Some(it))));

@@ -17,8 +17,12 @@ pub fn save(env: &Env, split: u64, content: &[u8]) -> Result<(), DiskError> {
     disk.sync_dir()
 }
 
+/// Also removes the files that an earlier boot has made, such as logs. In the course, a restart
+/// does not repeat the `init` that creates them.
 pub fn load(env: &Env) -> Result<(u64, Bytes), DiskError> {
     let disk = env.blocking_disk();
+    let mut own = disk.list()?.into_iter().rev().filter(|it| ![FILE, NEXT_FILE].contains(&&**it));
+    own.try_for_each(|file| disk.remove(&file))?;
     let mut content = match disk.read(FILE) {
         Err(DiskError::NotFound(_)) => return Ok((0, Bytes::new())),
         content => Bytes::from(content?),

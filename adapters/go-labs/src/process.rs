@@ -69,13 +69,14 @@ impl GoProcess {
         self.env.rng("delays").below(1 << 62)
     }
 
-    /// Starts the guest. `setup` has its arguments and its clock.
+    /// Starts the guest. `setup` has its arguments, its own variables and its clock.
     pub(crate) fn run(
         self: Arc<Self>,
         (setup, bug): (GuestSetup, Option<&str>),
         mut handle: impl FnMut(GuestFrame) -> Result<(), GuestFailure> + Send + 'static,
     ) {
         let mut environment = Vec::from(ENVIRONMENT.map(String::from));
+        environment.extend(setup.environment.iter().cloned());
         environment.extend(bug.map(|bug| format!("SHARDLAB_BUG={bug}")));
         let setup = GuestSetup {
             name: self.name.clone(),

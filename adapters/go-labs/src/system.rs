@@ -72,6 +72,11 @@ impl UserProgram for GoSystem {
         let of_raft = || sim::internal::LockDelay::is_fair_in(plan);
         self.services.as_ref().map_or_else(of_raft, |it| it.tolerates_delays(plan))
     }
+
+    /// Two requests for a vote arrive together in these.
+    fn interleaves_handlers(&self, plan: &Plan) -> bool {
+        plan.scenario == "3a-two-candidates" || plan.scenario == "3a-swarm" && plan.seed % 3 == 2
+    }
 }
 
 impl SystemUnderTest for GoSystem {
@@ -134,8 +139,8 @@ impl SystemUnderTest for GoSystem {
     }
 
     fn checkers(&self, _: &Plan) -> Vec<Box<dyn RunChecker>> {
-        let mut not_checked = self.services.as_ref().map_or(Vec::new(), GoServices::not_checked);
-        not_checked.extend(self.part.program.locks(self.part.lab).is_none().then_some(DATA_RACE));
+        let lacks_probes = self.part.program.locks(self.part.lab).is_none();
+        let not_checked = Vec::from_iter(lacks_probes.then_some(DATA_RACE));
         vec![Box::new(ChecksOfServers { not_checked })]
     }
 

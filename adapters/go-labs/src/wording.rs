@@ -1,14 +1,19 @@
 //! What a student reads about a failure, with the names of the Go labs.
 //!
-//! These checks see a mistake only by its effect. So each lesson lists the usual causes of what the
-//! message says.
+//! These checks see a mistake only by its effect. So there is a lesson for each usual cause of what
+//! the message says.
 
 use crate::labs::{Design, Lab};
+use crate::lessons::{Advice, LAB_INTERFACE, OWN_PANIC, UNORDERED_SAVES};
 use crate::program::GoPart;
 use crate::{raft, services};
+use shardlab_labs::shard::key_to_shard;
 use sim::oracle::Violation;
 use sim::prelude::*;
 use sim::system::Wording;
+use sim_wasm::internal::DATA_RACE;
+use std::cmp::Reverse;
+use tester::internal::name_shard;
 
 /// The name of a file that we replace, the first part in which it matters, and the checks whose
 /// verdict a student's change of that file could turn.
@@ -19,7 +24,30 @@ const REPLACED: [(&str, &str, &[&str]); 4] = [
     ("labgob.go", "3A", &["lab-interface"]),
 ];
 
+/// Our packages that call the student's code.
+const DRIVERS: [&str; 3] = ["shardlab/server/", "shardlab/service/", "shardlab/node/"];
+
 impl GoPart {
+    /// In the order of the table.
+    fn advice_for(&self, found: &Violation) -> Vec<&'static Advice> {
+        let mut table = match self.lab {
+            Lab::Raft => Vec::from_iter(raft::advice::ADVICE),
+            _ => services::advice::of(self.checkout.design).collect(),
+        };
+        table.push(&UNORDERED_SAVES);
+        table.retain(|(checks, words, part, _)| {
+            checks.contains(&&*found.check) && found.detail.contains(words) && *part <= self.name
+        });
+        table
+    }
+
+    /// The function in which our own code has panicked, if the stack of a panic begins there.
+    fn own_panic<'a>(&self, detail: &'a str) -> Option<&'a str> {
+        let start = format!("  {}/", self.checkout.module);
+        let innermost = detail.lines().find_map(|line| line.strip_prefix(&start))?;
+        DRIVERS.iter().any(|it| innermost.starts_with(it)).then(|| innermost.rsplit(' ').next())?
+    }
+
     /// A sentence with the replaced files that matter for a check, or nothing.
     fn replaced_files(&self, Violation { check, detail, .. }: &Violation) -> Option<String> {
         let is_of_saves =
@@ -73,14 +101,15 @@ impl Wording for GoPart {
     }
 
     fn violation(&self, mut found: Violation) -> Violation {
-        let table = match self.lab {
-            Lab::Raft => Vec::from_iter(raft::advice::ADVICE),
-            _ => services::advice::of(self.checkout.design).collect(),
-        };
-        let all = table.iter().filter(|(checks, words, part, _)| {
-            checks.contains(&&*found.check) && found.detail.contains(words) && *part <= self.name
-        });
-        if let advice @ [_, ..] = &*Vec::from_iter(all.map(|(.., advice)| *advice)) {
+        if let Some(function) = self.own_panic(&found.detail).filter(|_| found.check == "panic") {
+            let message = found.detail.lines().next().unwrap_or_default();
+            let detail =
+                format!("shardlab's own function `{function}` fails, not yours: {message}");
+            let texts = [LAB_INTERFACE.id, LAB_INTERFACE.property, LAB_INTERFACE.source, OWN_PANIC];
+            [found.check, found.property, found.source, found.lesson] = texts.map(String::from);
+            return Violation { detail, ..found };
+        }
+        if let advice @ [_, ..] = &*Vec::from_iter(self.advice_for(&found).iter().map(|it| it.3)) {
             found.lesson = advice.join(" ");
         }
         if found.check == "availability" {
@@ -97,7 +126,25 @@ impl Wording for GoPart {
         };
         let lines = Vec::from_iter(found.detail.lines().filter(|line| !is_ours(line)));
         found.detail = self.sentence(self.checkout.with_paths(&lines.join("\n")));
+        match (self.lab, self.checkout.design) {
+            (Lab::Shards, Design::Until2024) => name_shard(&mut found, services::shard_until_2024),
+            (Lab::Shards, Design::Since2025) => name_shard(&mut found, key_to_shard),
+            _ => {}
+        }
         found
+    }
+
+    /// Advice for the very words of the message comes first, and then that of the latest part.
+    fn lessons(&self, found: &Violation) -> Vec<String> {
+        let mut advice = self.advice_for(found);
+        advice.sort_by_key(|(_, words, part, _)| Reverse((!words.is_empty(), *part)));
+        let replaced = self.replaced_files(found).unwrap_or_default();
+        advice.iter().map(|it| in_go(it.3) + &replaced).collect()
+    }
+
+    /// The others need the student's formats.
+    fn can_have(&self, check: &str) -> bool {
+        check == DATA_RACE.id
     }
 
     fn sentence(&self, text: String) -> String {

@@ -33,7 +33,7 @@ const CHANGES: [[&str; 3]; 9] = [
     ["slow-start", START, "defer time.Sleep(110 * time.Millisecond)"],
     ["endless-start", START, "defer time.Sleep(time.Hour)"],
     ["refusing-start", START, "term, _ := rf.GetState(); return -1, term, false"],
-    ["wrong-index", APPENDED, "return rf.lastIndex() + 1000, rf.currentTerm, true"],
+    ["wrong-index", APPENDED, "return rf.lastIndex() + 1, rf.currentTerm, true"],
     [
         "erases-snapshot",
         "\trf.persister.Save(buffer.Bytes(), rf.snapshot)",
@@ -69,7 +69,7 @@ fn run(scenario: &str, bug: &str, record: Record) -> Option<RunReport> {
 
 fn key_events(report: &RunReport) -> String {
     let timeline = report.timeline();
-    let story = sim::timeline::internal::story_within(&timeline, |events| events.len() <= 8);
+    let story = sim::timeline::internal::Story::of(&timeline, None).within(|it| it.len() <= 8);
     story.into_iter().map(|at| timeline.sentence(at) + "\n").collect()
 }
 
@@ -81,7 +81,7 @@ fn each_misuse_is_named() {
         ["flood", "message-count", "over 10000 calls in a second"],
         ["endless-start", "progress", "`Start` does not return in time"],
         ["refusing-start", "progress", "says that it leads, but `Start` accepts no command"],
-        ["wrong-index", "progress", "but the command is committed at #"],
+        ["wrong-index", "agreement", "but the command is committed at #"],
     ] {
         let Some(report) = run("3b-basic-agree", bug, Record::Nothing) else { return };
         let violation = report.violation().expect(bug);

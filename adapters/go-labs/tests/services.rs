@@ -22,6 +22,7 @@ const MISTAKES: &[[&str; 4]] = &[
     ["never-snapshots", "4c-snapshot-size", "disk-size", "the log of"],
     ["restart-ignores-snapshot", "4c-rsm-snapshot", "same-order", ""],
     ["frozen-shard-takes-puts", "5a-many-clerks", "linearizability", ""],
+    ["group-reads-own-state", "5a-stale-leader", "linearizability", ""],
     ["new-group-is-certain", "5a-many-clerks-unreliable", "error-justified", ""],
     ["shard-not-deleted", "5a-delete", "disk-size", ""],
     ["owners-not-restored", "5a-shutdown", "availability", "with Err:\"ErrWrongGroup\""],

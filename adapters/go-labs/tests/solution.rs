@@ -1,9 +1,11 @@
 //! The solution in `go/raft1` passes, and each of its planted mistakes fails.
 
+use sim::internal::run_spec;
 use sim::plan::Plan;
 use sim::runner::{Record, run_plan};
 use sim::scenario::Suite;
 use sim::shrink::{Options, Runner, shrink};
+use sim::timeline::internal::Excerpt;
 use sim::timeline::{EventKind, TimelineEvent};
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -37,6 +39,7 @@ const MISTAKES: &[[&str; 4]] = &[
     ["state-without-lock", "3a-initial-election", "data-race", "read `rf.currentTerm` (go/"],
     ["arguments-reused", "3a-initial-election", "data-race", "encodes a value (go/raft1/"],
     ["entries-alias-log", "3b-rejoin", "data-race", "has encoded that memory (go/raft1/"],
+    ["save-after-unlock", "3b-basic-agree", "data-race", "has written `persister` (go/raft1/"],
 ];
 
 /// The tests of the command find these, which need delays at locks.
@@ -50,7 +53,7 @@ fn both_correct_designs_pass_each_scenario() {
         {
             let report = run_plan(&suite.system, &suite.plan(scenario, 0, design), Record::Nothing);
             assert_eq!(report.violation(), None, "{}, {design:?}", scenario.name);
-            assert!(report.not_checked.contains(&"persist-before-send"));
+            assert_eq!(report.not_checked, [""; 0]);
         }
     }
 }
@@ -82,6 +85,35 @@ fn each_mistake_is_found_replayed_and_shrunk() {
         let smaller = shrink(&plan, &mut Runner::new(&suite.system, &plan, options).unwrap());
         assert_eq!(smaller.module(), suite.system.module());
         assert_eq!(run(&smaller).violation().expect(bug).check, *check);
+    }
+}
+
+#[test]
+fn the_arrow_and_the_lesson_name_what_the_run_proves() {
+    let Some(suites) = &*SUITES else { return };
+    // The bug, a scenario, the code at the arrow, and a part of the lesson.
+    for [bug, scenario, code, lesson] in [
+        ["votes-twice", "3a-two-candidates", "reply.VoteGranted = ", "votes for both"],
+        ["late-votes-count", "3a-vote-of-old-term", "rf.role = leader", "votes of 1 of 3"],
+        ["longest-log-wins", "3b-rejoin", "reply.VoteGranted = ", "more up to date"],
+        ["always-truncates", "3b-overtaken-request", "rf.log = rf.log[:", "drops #"],
+        ["match-from-own-log", "3b-overtaken-reply", "rf.matchIndex[server], ", "only 1 of 3"],
+        ["commits-old-term", "3c-overwritten-majority", "rf.commitIndex = ", "Figure 8"],
+        ["entries-not-persisted", "3c-only-copy", "rf.log = append(", "Call `persist`"],
+        ["vote-not-persisted", "3c-second-candidate", "", "`readPersist`"],
+        ["heartbeat-keeps-timer", "3a-initial-election", "", "must reset"],
+    ] {
+        let (suite, scenario) =
+            suites.iter().find_map(|it| Some((it, it.scenario(scenario)?))).unwrap();
+        let specs = (0..3).map(|seed| suite.spec(scenario, seed, Some(bug)));
+        let mut runs = specs.map(|it| run_spec(&suite.system, &it, Record::Everything).timeline());
+        let timeline = runs.find(|it| it.violation.is_some()).expect(bug);
+        let line = Excerpt::of(&timeline).map_or(String::new(), |it| {
+            std::fs::read_to_string(it.file).unwrap().lines().nth(it.line - 1).unwrap().into()
+        });
+        assert!(line.contains(code) && line.is_empty() == code.is_empty(), "{bug}: {line}");
+        let said = timeline.violation.unwrap().lesson;
+        assert!(said.contains(lesson), "{bug}: {said}");
     }
 }
 

@@ -64,9 +64,11 @@ fn a_student_gets_from_an_unchanged_checkout_to_the_line_of_a_mistake() {
     let (home, before) = (home.path(), files(home.path().join("my labs")));
     let lab = |line: &str, code| shell(home, &format!("\"$0\" {line}"), code);
     let passed = lab("hunt 3A 3B 3C --go 'my labs/src/raft' --seeds 2 --check-determinism", 0);
-    assert!(passed.contains("NOT CHECKED in 6 runs"), "{passed}");
+    assert!(passed.contains("0 of 6 runs failed") && !passed.contains("NOT CHECKED"), "{passed}");
     assert!(lab("replay 3d-snapshot-install --go 'my labs'", 1).contains("panicked: asked"));
 
+    let report = lab("run 3a-two-candidates --go 'my labs' --bug relock-before-vote --no-save", 1);
+    assert!(report.contains("which grants the vote"), "{report}");
     let report = lab("run 3b-fail-agree --go 'my labs' --bug index-beyond-log --seeds 1", 1);
     assert!(report.contains("  my labs/src/raft/replication.go:126  "), "{report}");
     let pasted = |label| report.lines().find_map(|line| line.trim().strip_prefix(label)).unwrap();
@@ -277,11 +279,73 @@ fn an_error_of_the_encoder_is_a_key_event() {
 }
 
 #[test]
+fn a_raft_may_have_the_message_of_2016_and_an_index_of_its_own() {
+    let Some(home) = old_checkout() else { return };
+    let edit = |file: &str, script: &str| {
+        shell(home.path(), &format!("sed -i.old '{script}' 'my labs/src/raft/{file}'"), 0)
+    };
+    edit("server.go", "s/CommandValid/valid/; s/CommandIndex/Index/");
+    edit("raft.go", "s/CommandValid/valid/; s/CommandIndex/Index/");
+    // Such a leader needs a majority without itself for an entry of an old term.
+    edit("replication.go", "s/copies := 1/copies := 0/");
+    edit(
+        "raft.go",
+        "s/^\trf.log = append(rf.log, Entry.*/&; rf.matchIndex[rf.me] = rf.lastIndex()/",
+    );
+    let line = "\"$0\" run 3c-overwritten-majority --go 'my labs' --no-save";
+    shell(home.path(), line, 0);
+    let report = shell(home.path(), &format!("{line} --bug commits-old-term"), 1);
+    assert!(report.contains("committed-immutable"), "{report}");
+}
+
+#[test]
+fn a_lock_of_2025_may_have_one_key_and_a_race_hides_no_other_failure() {
+    let (lock, get) = ("kvsrv1/lock/lock.go", "func MakeLock(");
+    let shared = "func MakeLock(ck kvtest.IKVClerk, _ string) *Lock { return named(ck, \"l\") }";
+    let edits = [
+        [lock, get, &format!("{shared}\nfunc named(")],
+        ["kvsrv1/client.go", "bug != \"refused-retry-is-certain\"", "false"],
+        ["kvsrv1/server.go", "bug != \"get-without-lock\"", "false"],
+    ];
+    let Some(home) = solution_with(&edits) else { return };
+    let tests = "package lock\nfunc TestOneClientReliable(t *testing.T) {}\n";
+    std::fs::write(home.path().join("go/kvsrv1/lock/lock_test.go"), tests).unwrap();
+    shell(home.path(), "\"$0\" run 2-lock-one-client --go go --disable data-race", 0);
+    let line = "\"$0\" run 2-put-concurrent-unreliable --go go --seeds 12 --no-save";
+    let report = shell(home.path(), line, 1);
+    assert!(report.contains("2 distinct failures") && report.contains("12 of 12 runs"), "{report}");
+    for check in ["data-race", "error-justified"] {
+        assert_eq!(report.matches(&format!("\nVIOLATED  {check}")).count(), 1, "{report}");
+    }
+}
+
+#[test]
+fn servers_of_2024_share_their_counters_and_create_their_logs_once() {
+    let Some(home) = old_checkout() else { return };
+    shell(home.path(), &format!("cp -RL '{SOLUTION}-2024' go"), 0);
+    let edit = |file: &str, script: &str| {
+        shell(home.path(), &format!("sed -i.old '{script}' go/shardctrler/{file}"), 0)
+    };
+    edit("client.go", "s/id: rand.Int63()/id: clerks.Add(1)/; /math.rand/d");
+    // A query counts as the latest request of its clerk too, which needs distinct ids.
+    let counts = "h.changes[args.Clerk] = max(h.changes[args.Clerk], args.Seq)";
+    edit("server.go", &format!("s/if args.Verb == .Query. {{/& {counts}/"));
+    let code = "package shardctrler\nimport (\"os\"; \"sync/atomic\")\nvar clerks atomic.Int64\n\
+        func init() {\n\
+        if _, err := os.OpenFile(\"log\", os.O_CREATE|os.O_EXCL, 0); err != nil { panic(err) }\n}\n";
+    std::fs::write(home.path().join("go/shardctrler/ids.go"), code).unwrap();
+    shell(home.path(), "\"$0\" run 5b-snapshot --go go --seeds 1 --no-save", 0);
+}
+
+#[test]
 fn a_restless_clerk_is_slowed_down() {
     let edits = [["shardkv1/client.go", "50 * time.Millisecond", "0"]];
     let Some(home) = solution_with(&edits) else { return };
     let line = "\"$0\" replay 5a-shutdown --seed 0 --bug owners-not-restored --trace --go go";
-    let refusals = shell(home.path(), line, 1).matches("-> C1 shardgrp.Get").count();
+    let report = shell(home.path(), line, 1);
+    // Nothing shows which line has made the group refuse.
+    assert!(!report.contains("  --> "), "{report}");
+    let refusals = report.matches("-> C1 shardgrp.Get").count();
     assert!((200..1_500).contains(&refusals), "{refusals}");
 }
 

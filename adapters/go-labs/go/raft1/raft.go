@@ -120,6 +120,10 @@ func (rf *Raft) persist() {
 			panic(err)
 		}
 	}
+	if bug == "save-after-unlock" {
+		go func(snapshot []byte) { rf.persister.Save(buffer.Bytes(), snapshot) }(rf.snapshot)
+		return
+	}
 	rf.persister.Save(buffer.Bytes(), rf.snapshot)
 }
 

@@ -5,6 +5,7 @@ package tester
 // What solutions use of the tester.
 
 import (
+	"os"
 	"strconv"
 	"time"
 
@@ -18,6 +19,9 @@ const GRP0 = Tgid(0)
 
 // ElectionLimit stands for RaftElectionTimeout of the course's tests.
 const ElectionLimit = time.Second
+
+// ShardlabFirstID is where the global counters of this process begin.
+var ShardlabFirstID, _ = strconv.Atoi(os.Getenv("SHARDLAB_FIRST_ID"))
 
 // IService is an object that handles calls. shardlab never calls Kill.
 type IService interface{ Kill() }

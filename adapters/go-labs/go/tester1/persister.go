@@ -38,7 +38,7 @@ func (m *shardlabMutex) Unlock() {
 
 // ShardlabDisk is for the adapter, as is ShardlabPersister.
 type ShardlabDisk interface {
-	BeforeSave()
+	BeforeSave(state []byte)
 	Save(state, snapshot []byte)
 }
 
@@ -74,7 +74,7 @@ func (p *Persister) SaveRaftState(state []byte) { p.shardlabSave(state, nil, fal
 
 func (p *Persister) shardlabSave(state, snapshot []byte, replacesSnapshot bool) {
 	if p.disk != nil {
-		p.disk.BeforeSave()
+		p.disk.BeforeSave(state)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -242,15 +242,27 @@ fn second_candidate(builder: &mut PlanBuilder) -> Plan {
     plan
 }
 
-/// Figure 8 with three servers.
+/// Figure 8. The old entry reaches a majority even without its leader, in case that does not count
+/// itself. While one server must win an election, only a bare majority runs.
 fn overwritten_majority(builder: &mut PlanBuilder) -> Plan {
-    let (mut plan, [first, second]) =
-        (three_servers(builder), ["first", "second"].map(Selector::bound));
+    let (mut plan, [first, second, spare]) =
+        (cluster(builder, 5), ["first", "second", "spare"].map(Selector::bound));
     plan.agree(All).check_one_leader().lose("entries", Append, All, All);
     plan.bind("first", Leader).propose(first.clone(), 1, "old").crash(first.clone());
     plan.wait_leader(All).bind("second", Leader).propose(second.clone(), 1, "new");
-    plan.crash(second.clone()).remove_rule("entries").restart(first.clone()).wait_leader(All);
-    plan.sleep(SimDuration::secs(1)).crash(first.clone()).restart(second);
-    plan.agree_among(1, first.not());
+    plan.crash(second.clone()).bind("spare", Selector::Up.any(1)).crash(spare.clone());
+    plan.remove_rule("entries").restart(first.clone());
+    await_leader(&mut plan);
+    plan.restart(spare.clone()).sleep(SimDuration::secs(1));
+    let gone = first.or(spare);
+    plan.crash(gone.clone()).restart(second);
+    await_leader(&mut plan);
+    plan.agree_among(1, gone.not());
     plan
+}
+
+/// Only one server of a bare majority can win, which may take many rounds.
+fn await_leader(plan: &mut Plan) {
+    let (condition, within) = (Condition::LeaderAmong(All), SimDuration::secs(20));
+    plan.then(Step::Await { condition, within, on_timeout: OnTimeout::SkipRest });
 }

@@ -33,12 +33,6 @@ const OF_ALL_YEARS: &[Advice] = &[
          commands up to its index. In Raft, one goroutine must send all messages to `applyCh`.",
     ),
     (&["election-safety"], "", "4A", "The mistake is in Raft. Run `hunt 3` to find it."),
-    (
-        &["linearizability", "error-justified", "progress", "availability", "agreement"],
-        "",
-        "4A",
-        "A mistake in Raft has the same effect, so make sure that `hunt 3` passes.",
-    ),
     (&["disk-size"], "at most 0 ", "4A", "Take no snapshot while `maxraftstate` is -1."),
     (
         &["disk-size"],

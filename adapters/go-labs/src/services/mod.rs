@@ -17,6 +17,8 @@ mod targeted;
 mod unversioned;
 mod versioned;
 
+pub(crate) use migration::shard_of as shard_until_2024;
+
 use crate::labs::{Design, Lab};
 use crate::program::GoPart;
 use cluster::GoCluster;
@@ -48,18 +50,13 @@ impl GoServices {
     pub(crate) fn scenarios(&self) -> Vec<Scenario> {
         let all = self.tests.map_or(migration::scenarios as fn(&str) -> _, |it| it.scenarios);
         let design = self.part.checkout.design;
-        let all = all(self.part.name).into_iter().filter_map(|it| plans::for_design(it, design));
+        let all = all(self.part.name).into_iter();
+        let all = all.filter_map(|it| plans::for_checkout(it, self.part.checkout));
         all.chain(targeted::of_part(self.part.name, design).iter().copied()).collect()
     }
 
     fn origin_of(&self, scenario: &str) -> Option<Origin> {
         self.scenarios().iter().find(|it| it.name == scenario).map(|it| it.origin)
-    }
-
-    pub(crate) fn not_checked(&self) -> Vec<&'static CheckInfo> {
-        let is_new = self.part.checkout.design == Design::Since2025;
-        let tests = self.tests.filter(|_| is_new && self.part.name >= "4C");
-        tests.map_or(Vec::new(), |it| it.checks_of_layers.into())
     }
 
     pub(crate) fn tolerates_delays(&self, plan: &Plan) -> bool {

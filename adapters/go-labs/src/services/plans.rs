@@ -1,5 +1,6 @@
 //! The scenarios of our labs 2, 4 and 5, without the demands that the course at MIT does not make.
 
+use crate::checkout::GoCheckout;
 use crate::labs::{Design, Lab};
 use crate::program::GoPart;
 use crate::raft::plans::adapt_fault;
@@ -8,7 +9,7 @@ use sim::plan::{Condition, KvOp, OnTimeout, Op, Step};
 use sim::prelude::*;
 use sim::scenario::Origin;
 use std::time::Duration;
-use tester::internal::{CounterOp, ReplicatedKvOp, ShardOp, SingleKvOp, StoredSizes};
+use tester::internal::{CounterOp, LockStep, ReplicatedKvOp, ShardOp, SingleKvOp, StoredSizes};
 use tester::workload::{KeyOp, custom};
 
 /// They set the timeouts of Raft, demand pauses of a clerk, or bypass the controller.
@@ -63,8 +64,11 @@ pub(super) fn longest_operation(plan: &Plan) -> Duration {
     Duration::from_secs(30) + pauses(&plan.script) + last_fault
 }
 
-pub(super) fn for_design(scenario: &Scenario, design: Design) -> Option<Scenario> {
-    let (mut scenario, name) = (*scenario, scenario.name);
+pub(super) fn for_checkout(scenario: &Scenario, checkout: &GoCheckout) -> Option<Scenario> {
+    let (mut scenario, name, design) = (*scenario, scenario.name, checkout.design);
+    if name == "2-lock-nested" && !checkout.nests_locks {
+        return None;
+    }
     if name == "2-many-clerks" {
         scenario.about = "500 clerks put once each; no put may be lost.";
     }
@@ -156,7 +160,7 @@ pub(super) fn adapt(part: GoPart, plan: &mut Plan) {
         match step {
             Step::Do(Action::Invoke { op, .. }) => adapt_op(op, name, is_old),
             // A jump of the clock need not start an election while heartbeats still arrive.
-            Step::Do(action @ Action::Cut { .. }) if name == "4b-stale-leader" => {
+            Step::Do(action @ Action::Cut { .. }) if name.ends_with("-stale-leader") => {
                 *action = Action::DisconnectFromServers(Selector::bound("old"));
             }
             Step::Do(action) => adapt_fault(action),
@@ -174,8 +178,23 @@ pub(super) fn adapt(part: GoPart, plan: &mut Plan) {
     for op in plan.clients.iter_mut().flat_map(|client| &mut client.ops) {
         if let Op::Kv { op, .. } = op {
             adapt_op(op, name, is_old && name == "2-unreliable-net");
+            if !part.checkout.nests_locks {
+                keep_first_lock(op);
+            }
         }
     }
+}
+
+fn keep_first_lock(op: &mut KvOp) {
+    let Some(SingleKvOp::Section(mut steps)) = read(op) else { return };
+    let mut first = None;
+    steps.retain(|step| match step {
+        LockStep::Acquire(name) | LockStep::Release(name) => {
+            first.get_or_insert_with(|| name.clone()) == name
+        }
+        LockStep::Work(_) => true,
+    });
+    *op = custom(&SingleKvOp::Section(steps));
 }
 
 /// With `appends`, a put becomes an append, whose repetition would show.

@@ -10,6 +10,7 @@ use sim::plan::Plan;
 use sim::system::ServiceObserver;
 use sim::system::black_box::Referee;
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tester::internal::StoredSizes;
@@ -27,14 +28,16 @@ pub(super) struct GoRun {
     pub(super) terms: Mutex<BTreeMap<NodeId, Term>>,
     /// By group and term.
     pub(super) leaders: Mutex<BTreeMap<(Option<u32>, Term), NodeId>>,
+    /// Of all servers so far.
+    pub(super) boots: AtomicU64,
     waits_in_partition: bool,
 }
 
 impl GoRun {
     pub(super) fn new(part: GoPart, plan: Arc<Plan>, referee: Arc<dyn Referee>) -> Arc<GoRun> {
-        let (stored, terms, leaders) = Default::default();
+        let (stored, terms, leaders, boots) = Default::default();
         let waits_in_partition = super::plans::waits_in_partition(&plan);
-        Arc::new(GoRun { waits_in_partition, part, plan, referee, stored, terms, leaders })
+        Arc::new(GoRun { waits_in_partition, part, plan, referee, stored, terms, leaders, boots })
     }
 
     /// The tester's view of a node.

@@ -4,6 +4,7 @@ use super::clerks::CLOCK_STEP;
 use super::objects::{GoObject, Operations};
 use super::run::GoRun;
 use crate::calls::Caller;
+use crate::counters::IDS_PER_BOOT;
 use crate::frames::{BOOT, EXECUTE, OPERATION, REQUEST, RESTORE, SAVE, STATE};
 use crate::labs::Design;
 use crate::persister;
@@ -17,6 +18,7 @@ use shardlab_labs::rsm::{StateMachine, WrongLeader};
 use sim::system::black_box::LeaderProbe;
 use sim_wasm::{GuestFailure, GuestFrame, GuestSetup};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use tester::internal::{CONFIG_STORE, CounterRun, CounterServer, ServerRole, StoredSizes};
 
 struct ServerFrames {
@@ -51,8 +53,13 @@ pub(super) fn boot(
     env.spawn(accept(process.clone(), counter.map(|it| serve_counter(&run, it, &operations))));
     let common = CommonFrames::new(process.clone(), saved.len() as u64 > split);
     let mut frames = ServerFrames { run: run.clone(), common, operations, machine };
-    let setup =
-        GuestSetup { arguments: vec![start], wall_clock_step: CLOCK_STEP, ..GuestSetup::default() };
+    let first_id = (run.boots.fetch_add(1, Ordering::Relaxed) + 1) * IDS_PER_BOOT;
+    let setup = GuestSetup {
+        arguments: vec![start],
+        environment: vec![format!("SHARDLAB_FIRST_ID={first_id}")],
+        wall_clock_step: CLOCK_STEP,
+        ..GuestSetup::default()
+    };
     process.clone().run((setup, run.plan.bug.as_deref()), move |frame| frames.handle(frame));
     Ok(has_raft.then(|| probe(process)))
 }

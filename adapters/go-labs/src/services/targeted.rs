@@ -7,16 +7,18 @@ use super::plans::TEST_LIMIT;
 use crate::labs::Design;
 use Selector::{All, Followers, Leader};
 use serde_json::json;
-use sim::plan::KvOp;
+use sim::plan::{Client, Op};
 use sim::prelude::*;
 use sim::scenario::dsl::idle_client;
-use tester::internal::{ShardOp, millis_in};
-use tester::workload::{KeyOp, black_box_plan, client_with, custom};
+use tester::internal::{KEY_GROUP, KeyGroup, ShardOp, millis_in};
+use tester::workload::{KeyOp, black_box_plan, client_with};
 
 pub(super) fn of_part(part: &str, design: Design) -> &'static [Scenario] {
     match (part, design) {
         ("4B", _) => STORE,
         ("4C", Design::Until2024) => SNAPSHOTS,
+        ("5A", Design::Since2025) => GROUPS,
+        ("5B", Design::Until2024) => MIGRATING_GROUPS,
         ("5C", Design::Since2025) => CONTROLLERS,
         _ => &[],
     }
@@ -26,12 +28,12 @@ const STORE: &[Scenario] = &[
     Scenario::extended(
         "4b-retry-before-commit",
         "A new leader has a write and its retry in its log; the write must count exactly once.",
-        retry_before_commit,
+        |builder| retry_before_commit(builder, KeyGroup::ALONE),
     ),
     Scenario::extended(
         "4b-overwritten-requests",
         "Requests wait at a replaced leader; none may get the result of the entry in its place.",
-        overwritten_requests,
+        |builder| overwritten_requests(builder, KeyGroup::ALONE),
     ),
 ];
 
@@ -39,8 +41,39 @@ const STORE: &[Scenario] = &[
 const SNAPSHOTS: &[Scenario] = &[Scenario::extended(
     "4c-restart-before-retry",
     "Replies are lost, and all servers restart from snapshots; no append may be repeated.",
-    restart_before_retry,
+    |builder| restart_before_retry(builder, KeyGroup::ALONE),
 )];
+
+/// The clerk is new, but `rsm` is that of lab 4.
+const GROUPS: &[Scenario] = &[Scenario::extended(
+    "5a-retry-before-commit",
+    "A new leader has a write and its retry in its log; the write must count exactly once.",
+    |builder| retry_before_commit(builder, KEY_GROUP),
+)];
+
+/// Until 2024, students write all of lab 4 again for these groups.
+const MIGRATING_GROUPS: &[Scenario] = &[
+    Scenario::extended(
+        "5b-stale-leader",
+        "A leader is replaced without knowing; it must not read on its own.",
+        |builder| KEY_GROUP.stale_leader(cluster(builder, KEY_GROUP, 0), &mut builder.rng),
+    ),
+    Scenario::extended(
+        "5b-retry-before-commit",
+        "A new leader has a write and its retry in its log; the write must count exactly once.",
+        |builder| retry_before_commit(builder, KEY_GROUP),
+    ),
+    Scenario::extended(
+        "5b-overwritten-requests",
+        "Requests wait at a replaced leader; none may get the result of the entry in its place.",
+        |builder| overwritten_requests(builder, KEY_GROUP),
+    ),
+    Scenario::extended(
+        "5b-restart-before-retry",
+        "Replies are lost, and all servers restart from snapshots; no append may be repeated.",
+        |builder| restart_before_retry(builder, KEY_GROUP),
+    ),
+];
 
 const CONTROLLERS: &[Scenario] = &[Scenario::extended(
     "5c-late-install",
@@ -48,52 +81,49 @@ const CONTROLLERS: &[Scenario] = &[Scenario::extended(
     late_install,
 )];
 
-fn cluster(builder: &mut PlanBuilder, clients: usize) -> Plan {
-    let mut plan = black_box_plan(builder, 3);
+fn cluster(builder: &mut PlanBuilder, keys: KeyGroup, clients: usize) -> Plan {
+    let mut plan = Plan { groups: keys.group.unwrap_or(1), ..black_box_plan(builder, 3) };
     (plan.clients, plan.final_phase.within) = (vec![idle_client(All); clients], TEST_LIMIT);
     plan.knobs.snapshot_bytes = None;
     plan
 }
 
-fn op(kind: fn(String) -> KeyOp, key: &str) -> KvOp {
-    custom(&kind(key.into()))
-}
-
 /// Clients still reach the old leader.
-fn replace_leader(plan: &mut Plan) {
+fn replace_leader(plan: &mut Plan, keys: KeyGroup) {
     let old = Selector::bound("old");
-    plan.wait_leader(All).bind("old", Leader).disconnect(old.clone());
-    plan.act(Action::ClockJump { who: Followers.any(1), by: SimDuration::secs(3) });
-    plan.wait_leader(old.not());
+    plan.wait_leader(keys.only(All)).bind("old", keys.only(Leader)).disconnect(old.clone());
+    plan.act(Action::ClockJump { who: keys.only(Followers).any(1), by: SimDuration::secs(3) });
+    plan.wait_leader(keys.only(old.not()));
 }
 
-fn retry_before_commit(builder: &mut PlanBuilder) -> Plan {
-    let mut plan = cluster(builder, 2);
+fn retry_before_commit(builder: &mut PlanBuilder, keys: KeyGroup) -> Plan {
+    let mut plan = cluster(builder, keys, 2);
     // The retry comes when the old leader sees the new term, or only after a timeout.
     for (round, pause) in [(1, 300..=600), (2, 1_100..=1_400), (3, 2_100..=2_400)] {
-        plan.invoke(1, op(KeyOp::Get, "k")).await_completed(1, 2 * round - 1);
-        plan.lose("replies", MessageClass::AppendReply, All, All).invoke(1, op(KeyOp::Put, "k"));
-        replace_leader(plan.sleep(SimDuration::millis(120)));
+        plan.invoke(1, keys.op(KeyOp::Get, "k")).await_completed(1, 2 * round - 1);
+        plan.lose("replies", MessageClass::AppendReply, keys.only(All), All);
+        plan.invoke(1, keys.op(KeyOp::Put, "k"));
+        replace_leader(plan.sleep(SimDuration::millis(120)), keys);
         plan.act(Action::Heal).sleep(millis_in(&mut builder.rng, pause)).remove_rule("replies");
         // A handler may wait for its index, which only a command of the new term commits.
-        plan.invoke(2, op(KeyOp::Update, "other"));
+        plan.invoke(2, keys.op(KeyOp::Update, "other"));
         plan.await_completed(2, round).await_completed(1, 2 * round);
     }
     plan
 }
 
-fn overwritten_requests(builder: &mut PlanBuilder) -> Plan {
-    let (mut plan, mut waiting) = (cluster(builder, 4), [(2, "a"), (3, "b"), (4, "c")]);
+fn overwritten_requests(builder: &mut PlanBuilder, keys: KeyGroup) -> Plan {
+    let (mut plan, mut waiting) = (cluster(builder, keys, 4), [(2, "a"), (3, "b"), (4, "c")]);
     for (client, key) in waiting {
-        plan.invoke(client, op(KeyOp::Update, key)).await_completed(client, 1);
+        plan.invoke(client, keys.op(KeyOp::Update, key)).await_completed(client, 1);
     }
-    replace_leader(&mut plan);
+    replace_leader(&mut plan, keys);
     let writes = builder.rng.in_range(4..=8) as u32;
-    (0..writes).for_each(|_| _ = plan.invoke(1, op(KeyOp::Update, "other")));
+    (0..writes).for_each(|_| _ = plan.invoke(1, keys.op(KeyOp::Update, "other")));
     plan.await_completed(1, writes);
     builder.rng.shuffle(&mut waiting);
     for ((client, key), kind) in waiting.into_iter().zip([KeyOp::Get, KeyOp::Put, KeyOp::Put]) {
-        plan.invoke(client, op(kind, key));
+        plan.invoke(client, keys.op(kind, key));
     }
     plan.sleep(SimDuration::millis(20)).act(Action::Heal);
     for (client, _) in waiting {
@@ -102,14 +132,15 @@ fn overwritten_requests(builder: &mut PlanBuilder) -> Plan {
     plan
 }
 
-fn restart_before_retry(builder: &mut PlanBuilder) -> Plan {
-    let mut plan = cluster(builder, 0);
+fn restart_before_retry(builder: &mut PlanBuilder, keys: KeyGroup) -> Plan {
+    let (mut plan, all) = (cluster(builder, keys, 0), keys.only(All));
     (plan.knobs.snapshot_bytes, plan.net.drop_reply) = (Some(1), 300_000);
-    let appends = |key: &str| client_with(vec![KeyOp::Update(key.into()); 40]);
+    let append = |key| Op::Kv { after: SimDuration::ZERO, op: keys.op(KeyOp::Update, key) };
+    let appends = |key| Client { ops: vec![append(key); 40], ..idle_client(All) };
     plan.clients = ["a", "b", "c", "d"].map(appends).into();
     for _ in 0..5 {
-        plan.wait_leader(All).sleep(millis_in(&mut builder.rng, 200..=500));
-        plan.power_off(All).restart(All);
+        plan.wait_leader(all.clone()).sleep(millis_in(&mut builder.rng, 200..=500));
+        plan.power_off(all.clone()).restart(all.clone());
     }
     plan
 }
@@ -124,7 +155,8 @@ fn late_install(builder: &mut PlanBuilder) -> Plan {
         json!(ShardOp::Resume),
         json!(ShardOp::ReadShards { except: vec![] }),
     ];
-    let mut plan = Plan { groups: 3, clients: vec![client_with(ops)], ..cluster(builder, 0) };
+    let clients = vec![client_with(ops)];
+    let mut plan = Plan { groups: 3, clients, ..cluster(builder, KEY_GROUP, 0) };
     plan.await_clients();
     plan
 }

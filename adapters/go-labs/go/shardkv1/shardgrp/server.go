@@ -4,6 +4,7 @@ package shardgrp
 import (
 	"bytes"
 	"os"
+	"sync"
 
 	"6.5840/kvraft1/rsm"
 	kvsrv "6.5840/kvsrv1"
@@ -30,8 +31,8 @@ type Shard struct {
 	Table    kvsrv.Table
 }
 
-// KVServer needs no lock, because only the reader of its rsm uses the shards.
 type KVServer struct {
+	mu     sync.Mutex
 	rsm    *rsm.RSM
 	shards []Shard
 }
@@ -49,6 +50,8 @@ func StartServerShardGrp(servers []*labrpc.ClientEnd, gid tester.Tgid, me int, p
 }
 
 func (kv *KVServer) DoOp(req any) any {
+	kv.mu.Lock()
+	defer kv.mu.Unlock()
 	switch req := req.(type) {
 	case rpc.GetArgs:
 		if shard := &kv.shards[shardcfg.Key2Shard(req.Key)]; shard.IsServed {
@@ -82,6 +85,8 @@ func (shard *Shard) take(step *Step) (state string) {
 func (kv *KVServer) Snapshot() []byte { return encode(kv.shards) }
 
 func (kv *KVServer) Restore(snapshot []byte) {
+	kv.mu.Lock()
+	defer kv.mu.Unlock()
 	var shards []Shard
 	decode(snapshot, &shards)
 	for i := range shards {
@@ -113,7 +118,13 @@ func (kv *KVServer) submit(req any) rpc.Reply {
 	return rpc.Reply{Err: rpc.ErrWrongLeader}
 }
 
-func (kv *KVServer) Get(args *rpc.GetArgs, reply *rpc.Reply) { *reply = kv.submit(*args) }
+func (kv *KVServer) Get(args *rpc.GetArgs, reply *rpc.Reply) {
+	if _, leads := kv.rsm.Raft().GetState(); leads && bug == "group-reads-own-state" {
+		*reply = kv.DoOp(*args).(rpc.Reply)
+	} else {
+		*reply = kv.submit(*args)
+	}
+}
 
 func (kv *KVServer) Put(args *rpc.PutArgs, reply *rpc.Reply) { *reply = kv.submit(*args) }
 

@@ -3,6 +3,8 @@
 package node
 
 import (
+	"bytes"
+
 	"6.5840/shardlab/link"
 	"shardlab/guest/probe"
 )
@@ -10,7 +12,13 @@ import (
 // A Disk passes the saves of one persister to the laboratory. The persister's lock guards it.
 type Disk struct{ content []byte }
 
-func (*Disk) BeforeSave() { link.Yield("before it executes", "Save") }
+// BeforeSave precedes the persister's lock, which would give an order to any two saves.
+func (d *Disk) BeforeSave(state []byte) {
+	link.Yield("before it executes", "Save")
+	if !bytes.HasPrefix(d.content, state) {
+		probe.Saving(probe.Caller())
+	}
+}
 
 func (d *Disk) Save(state, snapshot []byte) {
 	site := link.Locate(probe.Caller())

@@ -110,16 +110,16 @@ func start(frame guest.Frame) {
 
 // Like the course's tester, apply calls Snapshot before it takes the next message.
 func apply(message reflect.Value, asksToInstall bool) {
-	field, subject := message.FieldByName, subjectOf(message)
+	subject := subjectOf(message)
 	place := link.Locate(takeSender(subject))
 	if subject.isSnapshot {
-		content := field("Snapshot").Bytes()
-		if asksToInstall && !mayInstall(int(field("SnapshotTerm").Int()), int(subject.index), content) {
+		content := fieldOf(message, "Snapshot").Bytes()
+		if asksToInstall && !mayInstall(int(fieldOf(message, "SnapshotTerm").Int()), int(subject.index), content) {
 			return
 		}
 		link.Send(link.Snapshot, content, uint64(subject.index), place)
-	} else if field("CommandValid").Bool() {
-		command := fmt.Append(nil, field("Command").Interface())
+	} else if isValid := message.FieldByName("CommandValid"); !isValid.IsValid() || isValid.Bool() {
+		command := fmt.Append(nil, fieldOf(message, "Command").Interface())
 		link.Send(link.Command, command, uint64(subject.index), place)
 	} else {
 		link.Note("ignores a message on applyCh without CommandValid or SnapshotValid")

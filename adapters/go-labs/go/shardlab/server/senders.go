@@ -7,6 +7,7 @@ package main
 import (
 	"reflect"
 
+	"6.5840/shardlab/link"
 	"shardlab/guest/probe"
 )
 
@@ -16,11 +17,21 @@ type subject struct {
 }
 
 func subjectOf(message reflect.Value) subject {
-	field := reflect.Indirect(message).FieldByName
-	if isSnapshot := field("SnapshotValid"); isSnapshot.IsValid() && isSnapshot.Bool() {
-		return subject{true, field("SnapshotIndex").Int()}
+	if isSnapshot := reflect.Indirect(message).FieldByName("SnapshotValid"); isSnapshot.IsValid() && isSnapshot.Bool() {
+		return subject{true, fieldOf(message, "SnapshotIndex").Int()}
 	}
-	return subject{false, field("CommandIndex").Int()}
+	return subject{false, fieldOf(message, "CommandIndex", "Index").Int()}
+}
+
+// fieldOf returns the first of these fields that exists. Later names are those of older skeletons.
+func fieldOf(message reflect.Value, names ...string) (field reflect.Value) {
+	for _, name := range names {
+		if field = reflect.Indirect(message).FieldByName(name); field.IsValid() {
+			return field
+		}
+	}
+	link.Fail("has an `ApplyMsg` without the skeleton's field `%s`", names[0])
+	return field
 }
 
 var sendingSites = map[subject]probe.Site{}

@@ -50,7 +50,10 @@ enum MigrationOp {
     Key(KeyOp),
 }
 
-/// The shard of a key is its first byte modulo 10.
+pub(crate) fn shard_of(key: &str) -> usize {
+    usize::from(key.bytes().next().unwrap_or(0)) % SHARDS
+}
+
 fn key_in(shard: usize) -> String {
     ((shard + 2) % SHARDS).to_string()
 }

@@ -41,6 +41,11 @@ const CONTROLLER: &[Scenario] = &[
         "Several groups join and leave at once; each leader must return the same configurations.",
         same_configurations,
     ),
+    Scenario::extended(
+        "5a-stale-leader",
+        "A leader is replaced without knowing; it must not answer a query on its own.",
+        stale_leader,
+    ),
     Scenario::swarm(
         "5a-swarm",
         "Groups join and leave while each seed draws its own partitions, crashes and network.",
@@ -255,6 +260,16 @@ fn same_configurations(builder: &mut PlanBuilder) -> Plan {
         script.plan.wait_leader(All).crash(Leader);
         script.run([QueryAll, Leave(vec![group])]).restart(All);
     }
+    script.plan
+}
+
+/// The second client still tries the old leader first.
+fn stale_leader(builder: &mut PlanBuilder) -> Plan {
+    let (mut script, old) = (MigrationScript::new(builder, 1, None), Selector::bound("old"));
+    script.plan.clients.push(idle_client(All));
+    script.run([Join(vec![2])]).invoke(2, custom(&QueryAll)).await_completed(2, 1);
+    script.plan.bind("old", Leader).disconnect(old.clone()).wait_leader(old.not());
+    script.run([Join(vec![3])]).invoke(2, custom(&QueryAll)).await_completed(2, 2);
     script.plan
 }
 
