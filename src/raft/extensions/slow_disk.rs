@@ -42,12 +42,12 @@ impl Raft {
         }
     }
 
-    /// The commit index, unless a voter needs a snapshot. That comes from this disk, so the others
-    /// may then be unable to commit anything, and the entries of any one of them count.
+    /// The commit index, unless a voter waits for a snapshot. That comes from this disk, so the
+    /// others may then be unable to commit anything, and the entries of any one of them count.
     fn stored_by_others(&self) -> Index {
-        let voters = self.other_voters().into_iter();
-        let all = Vec::from_iter(voters.filter_map(|it| self.leader.progress.get(&it)));
-        let waits = all.iter().any(|it| self.needs_snapshot(it.next_index));
+        let active = self.other_voters().into_iter().filter(|it| self.is_active(*it));
+        let all = Vec::from_iter(active.filter_map(|it| self.leader.progress.get(&it)));
+        let waits = all.iter().any(|it| it.pending_snapshot().is_some());
         let matched = all.iter().filter(|_| waits).map(|it| it.match_index);
         matched.fold(self.volatile.commit_index, Index::max)
     }
