@@ -29,10 +29,15 @@ pub(super) async fn run(ring: Arc<RingRun>, client: ClientNode) {
     let ClientNode { lab, shared, number, .. } = &client;
     select(pin!(workload), pin!(shared.probes.current(*number))).await;
     loop {
-        if worker.attempt(&shared.probes.current(*number).await.op).await {
+        let op = shared.probes.current(*number).await.op;
+        if worker.attempt(&op).await {
             shared.probes.finish(*number, lab.now());
-        } else {
-            lab.sleep(POLL_INTERVAL).await;
+            continue;
+        }
+        lab.sleep(POLL_INTERVAL).await;
+        // Without a read, each repetition could add a sibling, until the key is too large.
+        if let KvOp::Put { key, .. } = op {
+            worker.attempt(&KvOp::Get { key }).await;
         }
     }
 }
