@@ -40,6 +40,13 @@ impl<'a> CallText<'a> {
         let content = self.content.to_lowercase().replace("leader:false", "").replace(' ', "");
         content.contains("wrongleader") || content.contains("notleader")
     }
+
+    /// Whether the reply tells the client to try again, here or elsewhere.
+    pub(crate) fn is_refusal(self) -> bool {
+        let content = self.content.to_lowercase();
+        let reasons = ["wronggroup", "notready", "timeout"];
+        self.is_redirection() || reasons.iter().any(|it| content.contains(it))
+    }
 }
 
 /// The names, in lower case, and the values of all fields in a text.

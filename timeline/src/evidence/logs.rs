@@ -189,7 +189,8 @@ impl LostEntry<'_> {
 
     /// The leader has the right entry, and its follower commits another.
     fn committed_unchecked(&self) -> Option<Evidence> {
-        let (raft, commit) = (self.raft, self.last_commit()?);
+        // With snapshots, a follower may just as well apply the right log with a wrong offset.
+        let (raft, commit) = (self.raft, self.length.and(self.last_commit())?);
         let request = self.input_of(commit).filter(|at| !self.is_reply(*at))?;
         let leader = peer_of(raft.timeline, &raft.events[request])?;
         self.first_apply(Some(leader)).filter(|at| *at < commit)?;

@@ -34,5 +34,6 @@ pub(super) fn late_step(timeline: &Timeline, violation: &FailedCheck) -> Option<
         "The step e{late_number} arrives after e{earlier_number}, so it must change nothing. A \
          group keeps the number of the latest move of each shard, and compares each step with it."
     );
-    Some(Evidence { events: vec![late, earlier], line: None, lesson: Some(lesson) })
+    // Late steps are common. Only amid contradicting operations has one visibly had an effect.
+    Some(Evidence { events: vec![late, earlier], line: None, lesson: begin.map(|_| lesson) })
 }

@@ -1,30 +1,46 @@
 //! Whether a wrong result has come from the log at all.
 
 use super::Evidence;
-use crate::calls::{answers_to, operations_of, peer_of, request_of};
+use crate::calls::{CallText, answers_to, fields, operations_of, peer_of, request_of};
 use crate::model::is_election;
-use crate::{EventKind, FailedCheck, Timeline, TimelineEvent};
+use crate::{EventKind, FailedCheck, Timeline};
+use std::collections::BTreeSet;
 
 /// A server of a group has answered the first copy of a request before any of its peers could.
 pub(super) fn without_log(timeline: &Timeline, violation: &FailedCheck) -> Option<Evidence> {
-    let Timeline { events, lanes, .. } = timeline;
-    operations_of(timeline, violation).into_iter().find_map(|invoked| {
-        let answer = *answers_to(timeline, invoked).last()?;
-        let (server, request) = (events[answer].lane, request_of(timeline, answer)?);
-        let in_group =
-            |lane: usize| !lanes[lane].client && lanes[lane].group == lanes[server].group;
-        let is_from_peer = |it: &TimelineEvent| {
+    let Timeline { events, lanes, title, .. } = timeline;
+    // Part 5D is about leases, with which a leader may do just that.
+    if title.starts_with("5D") {
+        return None;
+    }
+    let refuses = |answer: usize| CallText::of(&events[answer]).is_some_and(CallText::is_refusal);
+    let are_peers = |a: usize, b: usize| !lanes[a].client && lanes[a].group == lanes[b].group;
+    let is_given_alone = |request: usize, answer: usize| {
+        let server = events[answer].lane;
+        !events[request..answer].iter().any(|it| {
             (it.kind, it.lane) == (EventKind::Receive, server)
-                && peer_of(timeline, it).is_some_and(in_group)
+                && peer_of(timeline, it).is_some_and(|peer| are_peers(peer, server))
+        })
+    };
+    operations_of(timeline, violation).into_iter().find_map(|invoked| {
+        let answers = answers_to(timeline, invoked);
+        let answer = answers.last().copied().filter(|it| !refuses(*it))?;
+        let (server, request) = (events[answer].lane, request_of(timeline, answer)?);
+        // A server may answer a retry from its table of duplicates, if the request has an id.
+        let mut names = fields(&events[request].text).map(|(name, _)| name);
+        let has_id = names.any(|name| name != "key");
+        let refused = BTreeSet::from_iter(answers.iter().filter_map(|&answer| {
+            request_of(timeline, answer).filter(|it| refuses(answer) && is_given_alone(*it, answer))
+        }));
+        let may_be_logged = |at: usize| {
+            events[at].kind == EventKind::Receive
+                && events[at].text == events[request].text
+                && !refused.contains(&at)
         };
-        // A server may answer the retry of a write from its table of duplicates.
-        let is_copy =
-            |it: &TimelineEvent| it.kind == EventKind::Receive && it.text == events[request].text;
-        let is_get = events[invoked].text.starts_with("invokes get");
-        let is_retry = !is_get && events.get(invoked..request)?.iter().any(is_copy);
-        let election =
-            events[..answer].iter().rposition(|it| is_election(it) && in_group(it.lane))?;
-        if is_retry || events[request..answer].iter().any(is_from_peer) {
+        let election = events[..answer]
+            .iter()
+            .rposition(|it| is_election(it) && are_peers(it.lane, server))?;
+        if (has_id && (invoked..request).any(may_be_logged)) || !is_given_alone(request, answer) {
             return None;
         }
         let (name, leader) = (&lanes[server].name, &lanes[events[election].lane].name);
