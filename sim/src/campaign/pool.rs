@@ -245,11 +245,11 @@ impl Pool<'_> {
     /// Whether enough findings have been reported. Unwritten code fails in the same way for each
     /// seed, so one such finding is enough.
     fn is_over(&self) -> bool {
-        let failures = &self.results.failures;
-        let is_stuck = |(_, job): &(u64, Job)| failures.last().is_some_and(|it| it.0 == *job);
+        let last = self.results.failures.last();
+        let is_stuck = |(_, job): &(u64, Job)| last.is_some_and(|it| it.0 == *job);
         self.counted >= self.max_failures()
             || self.stuck_job.as_ref().is_some_and(is_stuck)
-            || failures.iter().any(|it| it.1.is_not_written())
+            || last.is_some_and(|it| it.1.is_not_written())
     }
 
     /// The lowest number of a job that has not ended.
@@ -338,7 +338,7 @@ impl Pool<'_> {
                 self.report_findings();
             }
             if self.is_over() {
-                return Ok(Some(CutShort::Failures(self.results.failures.len())));
+                return Ok(Some(CutShort::Failures(self.counted)));
             }
             let jobs_before = self.next_id;
             match place {
@@ -447,6 +447,10 @@ impl Pool<'_> {
     /// Records a finding that has no summary.
     fn add_finding(&mut self, nth: u64, job: Job, found: Finding) -> std::io::Result<()> {
         let written = self.results.record(&job, &found);
+        if !matches!(found, Finding::Diverged(_)) && self.second_looks.remove(&nth) {
+            // The first look has counted the run.
+            self.results.runs -= 1;
+        }
         self.await_turn(nth, job, found);
         written
     }
@@ -455,7 +459,8 @@ impl Pool<'_> {
     fn await_turn(&mut self, nth: u64, job: Job, found: Finding) {
         self.results.known.take_back(nth);
         // A divergence goes before the violation of its run, which may not repeat.
-        let at = self.waiting.partition_point(|(other, ..)| *other < nth);
+        let end = nth + u64::from(!matches!(found, Finding::Diverged(_)));
+        let at = self.waiting.partition_point(|(other, ..)| *other < end);
         self.waiting.insert(at, (nth, job, found));
     }
 

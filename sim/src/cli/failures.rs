@@ -170,7 +170,7 @@ impl FailureStore<'_> {
     pub fn report(&self, results: &CampaignSummary) {
         let is_told = matches!(&*results.failures, [(job, _)] if is_of_course(self.suites, job));
         if !self.distinct.is_empty() && !is_told {
-            show(self.overview() + "\n");
+            show(self.overview(results) + "\n");
         }
         let mut others = Vec::new();
         let mut described = Vec::new();
@@ -196,8 +196,13 @@ impl FailureStore<'_> {
         show("\n");
     }
 
-    fn overview(&self) -> String {
-        let runs = self.distinct.iter().map(|it| it.runs).sum::<usize>();
+    fn overview(&self, results: &CampaignSummary) -> String {
+        let violated = results.failures.iter().filter(|it| matches!(it.1, Finding::Violation(_)));
+        // A run can have a second violation behind a race.
+        let mut runs =
+            Vec::from_iter(violated.map(|(job, _)| (&job.suite, &job.scenario, job.seed)));
+        runs.dedup();
+        let runs = runs.len();
         let distinct = format_count(self.distinct.len(), "distinct failure");
         let mut lines = vec![format!("{}, {distinct}:", format_count(runs, "failed run"))];
         let all = Vec::from_iter(self.distinct.iter().map(|it| it.signature.clone()));
