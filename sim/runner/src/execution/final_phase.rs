@@ -53,7 +53,8 @@ impl PlanRunner {
         let boot = lab.view(|view| view.boot(node));
         self.lab.spawn(async move {
             for _ in 0..=10 {
-                if lab.view(|view| view.boot(node)) != boot {
+                let failed = lab.with_ledger(|ledger| ledger.disk_faults.failed_since_boot());
+                if lab.view(|view| view.boot(node)) != boot || !failed.contains(node) {
                     return;
                 }
                 if !lab.view(|view| view.up()).contains(node) {

@@ -1,6 +1,7 @@
 //! The faults of the strict ending. Each lasts until the clients have been served in spite of it.
 
 use super::plan_runner::PlanRunner;
+use crate::monitor::Monitored;
 use labrpc::sim::{DiskConditions, DurationRange, NodeSet, SimCommand, SimDuration};
 
 /// Longer than any run.
@@ -43,6 +44,10 @@ impl PlanRunner {
         let slow = |sync| DiskConditions { sync: DurationRange::of(sync, sync), ..usual.clone() };
         if matches!(fault, LastingFault::CutOff | LastingFault::Deaf) {
             self.lab.execute(SimCommand::Cut { from: others, to: servers });
+        }
+        if fault == LastingFault::Down {
+            // Otherwise they could be restarted, as if their disks had stopped them.
+            self.lab.with_ledger(|ledger| ledger.disk_faults.forget_failures(servers));
         }
         for node in servers.iter() {
             self.lab.execute(match fault {

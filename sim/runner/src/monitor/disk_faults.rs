@@ -63,8 +63,12 @@ impl DiskFaults {
 
     pub fn booting(&mut self, node: NodeId) {
         self.refused.remove(node);
-        self.failed_since_boot =
-            self.failed_since_boot.minus(NodeSet::from(node).minus(self.failing));
+        self.forget_failures(node.into());
+    }
+
+    /// Past errors of these disks no longer explain why a server is down.
+    pub fn forget_failures(&mut self, nodes: NodeSet) {
+        self.failed_since_boot = self.failed_since_boot.minus(nodes.minus(self.failing));
     }
 
     /// Follows the events that [`DiskFaults::may_have_noticed`] depends on.
