@@ -63,6 +63,11 @@ pub trait FrontEnd<'a> {
         Vec::new()
     }
 
+    /// Whether the system chooses its own calls, so that the laboratory does not know them.
+    fn has_own_calls(&self) -> bool {
+        false
+    }
+
     /// The features that scenarios for rings can use.
     fn ring_capabilities(&self) -> RingCapabilities {
         RingCapabilities::default()
@@ -138,6 +143,10 @@ struct BlackBoxFront<'a>(&'a dyn BlackBox);
 impl<'a> FrontEnd<'a> for BlackBoxFront<'a> {
     fn choose_protocol(&self, table: &mut dyn ProtocolTable<'a>) {
         table.black_box(self.0);
+    }
+
+    fn has_own_calls(&self) -> bool {
+        true
     }
 
     fn check_services(&self, name: &str, plan: &Plan) -> Result<(), String> {

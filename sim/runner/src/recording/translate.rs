@@ -11,6 +11,7 @@ use labrpc::sim::{DiskAct, DropReason};
 use labrpc::{Direction, Event, Index, Kind, NodeId, Term};
 use sim_model::internal::UserProgram;
 use sim_model::plan::Plan;
+use sim_model::system::front_end::front_end;
 use sim_model::system::kv::LogPosition;
 use sim_model::system::ring::RingStep;
 use sim_model::system::{DurableChange, MessageClass, Wording};
@@ -247,7 +248,9 @@ impl<'a> TimelineBuilder<'a> {
         use MessageClass::{Append, Install, VoteRequest};
         let system = &self.recording.system;
         let is_of_raft = [Append, Install, VoteRequest].map(|it| system.kinds(it).contains(&kind));
-        system.wording().is_some() && system.as_black_box().is_some() && is_of_raft == [false; 3]
+        system.wording().is_some()
+            && front_end(&**system).has_own_calls()
+            && is_of_raft == [false; 3]
     }
 
     fn sent(&mut self, lane: usize, message: &'a SentMessage) -> TimelineEvent {
