@@ -96,7 +96,7 @@ fn the_arrow_and_the_lesson_name_what_the_run_proves() {
         ["votes-twice", "3a-two-candidates", "reply.VoteGranted = ", "votes for both"],
         ["late-votes-count", "3a-vote-of-old-term", "rf.role = leader", "votes of 1 of 3"],
         ["longest-log-wins", "3b-rejoin", "reply.VoteGranted = ", "more up to date"],
-        ["always-truncates", "3b-overtaken-request", "rf.log = rf.log[:", "drops #"],
+        ["always-truncates", "3b-overtaken-request", "rf.log = append(", "drops #"],
         ["match-from-own-log", "3b-overtaken-reply", "rf.matchIndex[server], ", "only 1 of 3"],
         ["commits-old-term", "3c-overwritten-majority", "rf.commitIndex = ", "Figure 8"],
         ["entries-not-persisted", "3c-only-copy", "rf.log = append(", "Call `persist`"],

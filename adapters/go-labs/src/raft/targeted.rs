@@ -113,7 +113,9 @@ fn two_candidates(builder: &mut PlanBuilder) -> Plan {
     );
     await_held(&mut plan, "one");
     await_held(&mut plan, "other");
-    plan.restart(voter).sleep(MOMENT).release("one").release("other").sleep(REACTION);
+    // Both requests arrive at once, so that their handlers can interleave.
+    plan.restart(voter).sleep(MOMENT).remove_rule("one").act(Action::Release("one".into()));
+    plan.release("other").sleep(REACTION);
     plan
 }
 
