@@ -142,7 +142,20 @@ fn a_leader_repairs_a_follower_whose_log_lost_its_last_byte() {
     };
     let cluster =
         |verb: &str, name: &str| sandbox.run_ok(&["cluster", verb, name, "--dir", "data"]);
-    let has_logged = |name: &str| sandbox.read(&format!("data/{name}/log")).contains("has LOST");
+    let logged =
+        |name: &str, text: &str| sandbox.read(&format!("data/{name}/log")).matches(text).count();
+    // A leader that has not dialed a restarted follower yet would step down without the other one.
+    let restart = |name: &str| {
+        let (leaders, connected) = (with_role("leader"), format!("connected to {name} "));
+        let connections = || leaders.iter().map(|it| logged(it, &connected)).sum::<usize>();
+        let before = connections();
+        cluster("restart", name);
+        wait_until("the leader has reconnected or changed", || {
+            let has_changed = || leaders.is_empty() || with_role("leader") != leaders;
+            (connections() > before || has_changed()).then_some(())
+        });
+    };
+    let has_logged = |name: &str| logged(name, "has LOST") > 0;
     // On a busy machine, the leader may change before the follower has reported its loss.
     let is_reported = (0..5).any(|nth| {
         let [truncated, other]: [String; 2] =
@@ -150,13 +163,13 @@ fn a_leader_repairs_a_follower_whose_log_lost_its_last_byte() {
         // While `other` is down, a write succeeds only if `truncated` acknowledges the entry.
         cluster("kill", &other);
         assert!(put(&sandbox, nth, "60s"));
-        cluster("restart", &other);
+        restart(&other);
         cluster("kill", &truncated);
         assert!(put(&sandbox, 10 + nth, "60s"));
         let log = log_of(config.find(&truncated).unwrap());
         let log = fs::File::options().write(true).open(log).unwrap();
         log.set_len(log.metadata().unwrap().len() - 1).unwrap();
-        cluster("restart", &truncated);
+        restart(&truncated);
         cluster("kill", &other);
         assert!(put(&sandbox, 20 + nth, "60s"), "two of three servers should accept writes");
         assert_value(&sandbox, nth);
