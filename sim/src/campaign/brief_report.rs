@@ -14,7 +14,7 @@ use timeline::{EventKind, Timeline};
 
 /// With the other lines of a campaign, a report of this length fits into 40.
 const LINES: usize = 26;
-/// The calls of a service need more room, and a student's report has no settings.
+/// The calls of a service need more lines, and a student's report has no settings.
 const LINES_OF_SERVICE: usize = 38;
 const DETAIL_LINES: usize = 9;
 /// The checks that a flood of messages fails.

@@ -100,7 +100,7 @@ impl ServiceRun<'_> {
         telling
     }
 
-    /// The last steps of a shard. There are two threads, so that they get twice the room.
+    /// The last steps of a shard. There are two threads, so that they get twice the lines.
     fn moves_of(&self, shard: i64) -> [Vec<usize>; 2] {
         let all = steps_of(self.timeline, shard, self.horizon);
         // Of equal answers, the first has had the effect.
