@@ -81,7 +81,8 @@ pub(crate) fn operations_of(timeline: &Timeline, violation: &FailedCheck) -> Vec
         let all = BTreeSet::from_iter(violation.conflict.iter().copied());
         return all.into_iter().rev().take(4).collect();
     }
-    let (lanes, events) = (&timeline.lanes, &timeline.events[..violation.event]);
+    let lanes = &timeline.lanes;
+    let events = &timeline.events[..violation.event];
     let first = violation.detail.lines().next().unwrap_or_default().replace("client ", "C");
     let key = [" of `", " on `"].iter().find_map(|it| first.split_once(it)?.1.split_once('`'));
     let key = key.map(|(key, _)| format!("\"{key}\""));
@@ -145,7 +146,8 @@ pub(crate) fn steps_of(timeline: &Timeline, shard: i64, horizon: usize) -> Vec<u
 /// The answers that the client of an operation was sent until it returned, in order. If the
 /// operation has a key, only those about that key.
 pub(crate) fn answers_to(timeline: &Timeline, invoked: usize) -> Vec<usize> {
-    let (events, client) = (&timeline.events, timeline.events[invoked].lane);
+    let events = &timeline.events;
+    let client = timeline.events[invoked].lane;
     let key = events[invoked].text.split('"').nth(1).map(|key| format!("\"{key}\""));
     let is_about_key = |call: CallText<'_>| {
         key.as_ref().zip(call.arguments).is_none_or(|(key, arguments)| arguments.contains(key))

@@ -24,7 +24,8 @@ pub struct Excerpt {
 impl Excerpt {
     /// The line that the run shows to be at fault. `None` if it shows none, as after most timeouts.
     pub fn of(timeline: &Timeline) -> Option<Excerpt> {
-        let (violation, events) = (timeline.violation.as_ref()?, &timeline.events);
+        let violation = timeline.violation.as_ref()?;
+        let events = &timeline.events;
         if let Some(place) = first_place(&violation.detail) {
             return Some(Excerpt::at(place, "the first place in the message above".into()));
         }
@@ -82,7 +83,8 @@ impl Excerpt {
 /// The events of the very step in which a node has failed a check, the latest first, each with the
 /// role of its line.
 fn deciding_events(timeline: &Timeline, violation: &FailedCheck) -> Vec<(usize, &'static str)> {
-    let (events, causality) = (&timeline.events, Causality::of(timeline));
+    let events = &timeline.events;
+    let causality = Causality::of(timeline);
     // A check with a deadline fails at whatever event comes next.
     let words = Vec::from_iter(violation.detail.lines().next().unwrap_or_default().split(' '));
     let is_span = |word: &str| {

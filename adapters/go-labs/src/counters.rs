@@ -12,7 +12,8 @@ const INTEGERS: [&str; 6] = ["int", "int32", "int64", "uint", "uint32", "uint64"
 
 /// A file that advances the counters of the package with this code, if it has any.
 pub(crate) fn file_for(package: &str, module: &str) -> Option<String> {
-    let (code, compact) = (only_code(package), compact(package));
+    let code = only_code(package);
+    let compact = compact(package);
     let advance = |(name, of): (&str, &str)| match of.strip_prefix("atomic.") {
         Some(of) => Some(of.to_lowercase())
             .filter(|it| INTEGERS.contains(&&**it))
@@ -31,9 +32,11 @@ pub(crate) fn file_for(package: &str, module: &str) -> Option<String> {
 /// Whether the code increments a variable, and has no use of it that depends on its first value.
 fn is_counter(code: &str, name: &str) -> bool {
     let is_in_name = |it: char| it.is_alphanumeric() || it == '_';
-    let (mut increments, mut assignments) = (0, 0);
+    let mut increments = 0;
+    let mut assignments = 0;
     for (at, _) in code.match_indices(name) {
-        let (before, after) = (&code[..at], &code[at + name.len()..]);
+        let before = &code[..at];
+        let after = &code[at + name.len()..];
         if before.ends_with(|it| is_in_name(it) || it == '.') || after.starts_with(is_in_name) {
             continue;
         }

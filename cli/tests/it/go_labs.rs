@@ -300,7 +300,8 @@ fn a_raft_may_have_the_message_of_2016_and_an_index_of_its_own() {
 
 #[test]
 fn a_lock_of_2025_may_have_one_key_and_a_race_hides_no_other_failure() {
-    let (lock, get) = ("kvsrv1/lock/lock.go", "func MakeLock(");
+    let lock = "kvsrv1/lock/lock.go";
+    let get = "func MakeLock(";
     let shared = "func MakeLock(ck kvtest.IKVClerk, _ string) *Lock { return named(ck, \"l\") }";
     let edits = [
         [lock, get, &format!("{shared}\nfunc named(")],

@@ -146,7 +146,8 @@ fn a_leader_repairs_a_follower_whose_log_lost_its_last_byte() {
         |name: &str, text: &str| sandbox.read(&format!("data/{name}/log")).matches(text).count();
     // A leader that has not dialed a restarted follower yet would step down without the other one.
     let restart = |name: &str| {
-        let (leaders, connected) = (with_role("leader"), format!("connected to {name} "));
+        let leaders = with_role("leader");
+        let connected = format!("connected to {name} ");
         let connections = || leaders.iter().map(|it| logged(it, &connected)).sum::<usize>();
         let before = connections();
         cluster("restart", name);

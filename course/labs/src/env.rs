@@ -152,7 +152,8 @@ impl Env {
     {
         let announcer = self.announcer.clone();
         let erased: Handler = Arc::new(move |body| {
-            let (reply, announcer) = (handler(labgob::decode(body).ok()?), announcer.clone());
+            let reply = handler(labgob::decode(body).ok()?);
+            let announcer = announcer.clone();
             Some(reply.map(move |reply| announced(announcer.as_ref(), &reply)).boxed())
         });
         self.add_handler(A::KIND, erased);

@@ -52,7 +52,8 @@ impl KeyGroup {
 
     /// The old leader has just committed an entry, and three clients still try it first.
     pub fn stale_leader(self, mut plan: Plan, rng: &mut Rng) -> Plan {
-        let (old, get) = (|| Selector::bound("old"), |key| self.op(KeyOp::Get, key));
+        let old = || Selector::bound("old");
+        let get = |key| self.op(KeyOp::Get, key);
         let put_at = |key: &str, version| (self.encode)(KeyOp::PutAt(key.into(), version));
         plan.clients = vec![idle_client(All); 4];
         plan.invoke(2, self.op(KeyOp::Update, "a")).await_completed(2, 1);

@@ -99,13 +99,15 @@ impl FailureStore<'_> {
     /// reported and saved, because the campaign may be killed before its end.
     pub fn add(&mut self, job: &Job, found: &Finding) -> bool {
         let commands = RunCommands::of_job(&program(), job);
-        let (title, replay) = (heading(job, found), commands.for_report(job, found));
+        let title = heading(job, found);
+        let replay = commands.for_report(job, found);
         let announce = || show(format_args!("FOUND  {title}\n       Replay:  {replay}\n\n"));
         let Finding::Violation(violation) = found else {
             announce();
             return true;
         };
-        let (scope, signature) = (self.scope(job, violation), Signature::of(violation));
+        let scope = self.scope(job, violation);
+        let signature = Signature::of(violation);
         let is_same = |it: &&mut DistinctFailure| it.scope == scope && it.signature == signature;
         if let Some(known) = self.distinct.iter_mut().find(is_same) {
             known.runs += 1;
@@ -145,7 +147,9 @@ impl FailureStore<'_> {
             run_watched(&suite.system, spec, Record::Everything, None, self.timeout)
         };
         let spec = job.spec(self.suites);
-        let (run, mut style, mut lines) = (record(&spec), self.style, Vec::new());
+        let run = record(&spec);
+        let mut style = self.style;
+        let mut lines = Vec::new();
         // Unwritten code leaves nothing to debug.
         if let Some(root) = self.root.filter(|_| !is_interrupted() && !found.is_not_written()) {
             match self.save(root, (suite, &spec), run.as_ref()) {
@@ -336,7 +340,8 @@ fn read(file: &Path) -> String {
 /// `faults` are those of the run, because a plan also has faults in its steps.
 fn smaller_lines(shrunk: &RunSpec, faults: FaultCounts) -> Vec<String> {
     let Size { ops, steps, .. } = Size::of(&shrunk.plan);
-    let (ops, steps) = (format_count(ops, "operation"), format_count(steps, "step"));
+    let ops = format_count(ops, "operation");
+    let steps = format_count(steps, "step");
     let text =
         format!("{SHRUNK_FILE} beside the page has {ops} and {steps}, and fails with {faults}");
     labelled("Smaller", &text)

@@ -151,7 +151,8 @@ impl<'a> GoRaft<'a> {
         [write, restored]: [usize; 2],
         what: &str,
     ) -> super::Evidence {
-        let (lane, events) = (self.events[crash].lane, vec![write, crash, restored]);
+        let lane = self.events[crash].lane;
+        let events = vec![write, crash, restored];
         let lost = format!("{} has lost {what} in a restart", self.name(lane));
         match self.last(lane, crash, |it| it.text == "saves its state") > Some(write) {
             true => {

@@ -17,7 +17,8 @@ struct LostEntry<'a> {
 }
 
 pub(super) fn lost_entry(raft: &GoRaft<'_>) -> Option<Evidence> {
-    let (index, events) = (raft.subject('#')?, raft.events);
+    let index = raft.subject('#')?;
+    let events = raft.events;
     let commits = |it: &TimelineEvent| Commit.number_in(it) >= Some(index);
     // Most logs begin with a dummy entry.
     let dummies = events.iter().find_map(|it| Log.number_in(it)).filter(|it| *it <= 1);
@@ -54,7 +55,8 @@ impl LostEntry<'_> {
 
     /// The write with which the server of the violation has committed the index.
     fn last_commit(&self) -> Option<usize> {
-        let (events, lane) = (self.raft.events, self.raft.events.last()?.lane);
+        let events = self.raft.events;
+        let lane = self.raft.events.last()?.lane;
         let writes = (0..events.len()).rev().filter(|at| events[*at].lane == lane);
         let writes = writes.filter_map(|at| Some((at, Commit.number_in(&events[at])?)));
         writes.take_while(|(_, value)| *value >= self.index).last().map(|(at, _)| at)
@@ -71,9 +73,10 @@ impl LostEntry<'_> {
 
     /// Figure 8.
     fn committed_in_old_term(&self) -> Option<Evidence> {
-        let (raft, leader) = (self.raft, self.committer());
-        let (log, term) =
-            (raft.last_write(leader, Log, self.commit)?, raft.value(leader, Term, self.commit)?);
+        let raft = self.raft;
+        let leader = self.committer();
+        let log = raft.last_write(leader, Log, self.commit)?;
+        let term = raft.value(leader, Term, self.commit)?;
         let role = raft.last(leader, self.commit, |it| it.sets("role").is_some())?;
         let leads = is_election(&raft.events[role])
             && raft.events[role].text.ends_with(&format!("T{term}"));
@@ -89,7 +92,9 @@ impl LostEntry<'_> {
     }
 
     fn committed_without_majority(&self) -> Option<Evidence> {
-        let (raft, leader, length) = (self.raft, self.committer(), self.length?);
+        let raft = self.raft;
+        let leader = self.committer();
+        let length = self.length?;
         let servers = raft.group_of(leader);
         let has_had = |lane: &&usize| {
             raft.last(**lane, self.commit, |it| Log.number_in(it) >= Some(length)).is_some()
@@ -98,7 +103,9 @@ impl LostEntry<'_> {
         if 2 * copies > servers.len() {
             return None;
         }
-        let (name, index, size) = (raft.name(leader), self.index, servers.len());
+        let name = raft.name(leader);
+        let index = self.index;
+        let size = servers.len();
         let lesson = format!(
             "{name} commits #{index} while only {copies} of {size} logs are that long. A majority \
              is more than half, and `matchIndex` must come from a request that the follower has \
@@ -122,7 +129,8 @@ impl LostEntry<'_> {
     }
 
     fn forgotten(&self) -> Option<Evidence> {
-        let (raft, length) = (self.raft, self.length?);
+        let raft = self.raft;
+        let length = self.length?;
         raft.crashes().find_map(|crash| {
             let write = raft.forgotten(crash, Log)?;
             let [before, after] = write.map(|at| Log.number_in(&raft.events[at]));
@@ -133,7 +141,8 @@ impl LostEntry<'_> {
 
     /// An entry of the current term cannot conflict with the leader's log.
     fn truncated(&self) -> Option<Evidence> {
-        let (raft, length) = (self.raft, self.length?);
+        let raft = self.raft;
+        let length = self.length?;
         raft.events.iter().enumerate().find_map(|(at, event)| {
             Log.number_in(event).filter(|it| *it < length && event.source.is_some())?;
             let before = raft.last_write(event.lane, Log, at)?;
@@ -160,7 +169,8 @@ impl LostEntry<'_> {
                     it.contains("last") && it.contains(end)
                 })
             };
-            let (own, theirs) = (raft.last_term(log)?, field("term")?);
+            let own = raft.last_term(log)?;
+            let theirs = field("term")?;
             let has_entry = self.length.filter(|it| Log.number_in(&raft.events[log]) >= Some(*it));
             let is_longer =
                 has_entry.zip(field("ind")).is_some_and(|(length, last)| last < length - 1);
@@ -190,7 +200,8 @@ impl LostEntry<'_> {
     /// The leader has the right entry, and its follower commits another.
     fn committed_unchecked(&self) -> Option<Evidence> {
         // With snapshots, a follower may just as well apply the right log with a wrong offset.
-        let (raft, commit) = (self.raft, self.length.and(self.last_commit())?);
+        let raft = self.raft;
+        let commit = self.length.and(self.last_commit())?;
         let request = self.input_of(commit).filter(|at| !self.is_reply(*at))?;
         let leader = peer_of(raft.timeline, &raft.events[request])?;
         self.first_apply(Some(leader)).filter(|at| *at < commit)?;

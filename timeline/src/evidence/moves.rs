@@ -7,7 +7,8 @@ use crate::{FailedCheck, Timeline};
 /// A group has answered a step although it had seen a later move, or has installed a shard again
 /// amid the operations that contradict each other.
 pub(super) fn late_step(timeline: &Timeline, violation: &FailedCheck) -> Option<Evidence> {
-    let (Timeline { events, lanes, .. }, shard) = (timeline, shard_of(violation)?);
+    let Timeline { events, lanes, .. } = timeline;
+    let shard = shard_of(violation)?;
     let steps = steps_of(timeline, shard, horizon_of(timeline, violation));
     let call = |at: usize| CallText::of(&events[at]);
     let num = |at: usize| number(call(at)?.arguments?, |name| name.ends_with("num"));

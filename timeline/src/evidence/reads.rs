@@ -25,7 +25,8 @@ pub(super) fn without_log(timeline: &Timeline, violation: &FailedCheck) -> Optio
     operations_of(timeline, violation).into_iter().find_map(|invoked| {
         let answers = answers_to(timeline, invoked);
         let answer = answers.last().copied().filter(|it| !refuses(*it))?;
-        let (server, request) = (events[answer].lane, request_of(timeline, answer)?);
+        let server = events[answer].lane;
+        let request = request_of(timeline, answer)?;
         // A server may answer a retry from its table of duplicates, if the request has an id.
         let mut names = fields(&events[request].text).map(|(name, _)| name);
         let has_id = names.any(|name| name != "key");
@@ -43,7 +44,8 @@ pub(super) fn without_log(timeline: &Timeline, violation: &FailedCheck) -> Optio
         if (has_id && (invoked..request).any(may_be_logged)) || !is_given_alone(request, answer) {
             return None;
         }
-        let (name, leader) = (&lanes[server].name, &lanes[events[election].lane].name);
+        let name = &lanes[server].name;
+        let leader = &lanes[events[election].lane].name;
         let although = if name == leader {
             String::new()
         } else {

@@ -7,12 +7,14 @@ use crate::model::is_election;
 use std::collections::BTreeSet;
 
 pub(super) fn two_leaders(raft: &GoRaft<'_>) -> Option<Evidence> {
-    let (term, events) = (raft.subject('T')?, raft.events);
+    let term = raft.subject('T')?;
+    let events = raft.events;
     let is_of_term =
         |at: &usize| is_election(&events[*at]) && mentions(&events[*at].text, &format!("T{term}"));
     let mut elections = (0..events.len()).rev().filter(is_of_term);
     let second = elections.next()?;
-    let (lane, group) = (events[second].lane, raft.group_of(events[second].lane));
+    let lane = events[second].lane;
+    let group = raft.group_of(events[second].lane);
     let first =
         elections.find(|at| events[*at].lane != lane && group.contains(&events[*at].lane))?;
     let leaders = [first, second].map(|at| events[at].lane);

@@ -247,8 +247,8 @@ fn second_candidate(builder: &mut PlanBuilder) -> Plan {
 /// Figure 8. The old entry reaches a majority even without its leader, in case that does not count
 /// itself. While one server must win an election, only a bare majority runs.
 fn overwritten_majority(builder: &mut PlanBuilder) -> Plan {
-    let (mut plan, [first, second, spare]) =
-        (cluster(builder, 5), ["first", "second", "spare"].map(Selector::bound));
+    let mut plan = cluster(builder, 5);
+    let [first, second, spare] = ["first", "second", "spare"].map(Selector::bound);
     plan.agree(All).check_one_leader().lose("entries", Append, All, All);
     plan.bind("first", Leader).propose(first.clone(), 1, "old").crash(first.clone());
     plan.wait_leader(All).bind("second", Leader).propose(second.clone(), 1, "new");
@@ -265,6 +265,7 @@ fn overwritten_majority(builder: &mut PlanBuilder) -> Plan {
 
 /// Only one server of a bare majority can win, which may take many rounds.
 fn await_leader(plan: &mut Plan) {
-    let (condition, within) = (Condition::LeaderAmong(All), SimDuration::secs(20));
+    let condition = Condition::LeaderAmong(All);
+    let within = SimDuration::secs(20);
     plan.then(Step::Await { condition, within, on_timeout: OnTimeout::SkipRest });
 }

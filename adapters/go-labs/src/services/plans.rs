@@ -65,7 +65,9 @@ pub(super) fn longest_operation(plan: &Plan) -> Duration {
 }
 
 pub(super) fn for_checkout(scenario: &Scenario, checkout: &GoCheckout) -> Option<Scenario> {
-    let (mut scenario, name, design) = (*scenario, scenario.name, checkout.design);
+    let mut scenario = *scenario;
+    let name = scenario.name;
+    let design = checkout.design;
     if name == "2-lock-nested" && !checkout.nests_locks {
         return None;
     }

@@ -113,7 +113,8 @@ fn retry_before_commit(builder: &mut PlanBuilder, keys: KeyGroup) -> Plan {
 }
 
 fn overwritten_requests(builder: &mut PlanBuilder, keys: KeyGroup) -> Plan {
-    let (mut plan, mut waiting) = (cluster(builder, keys, 4), [(2, "a"), (3, "b"), (4, "c")]);
+    let mut plan = cluster(builder, keys, 4);
+    let mut waiting = [(2, "a"), (3, "b"), (4, "c")];
     for (client, key) in waiting {
         plan.invoke(client, keys.op(KeyOp::Update, key)).await_completed(client, 1);
     }
@@ -133,7 +134,8 @@ fn overwritten_requests(builder: &mut PlanBuilder, keys: KeyGroup) -> Plan {
 }
 
 fn restart_before_retry(builder: &mut PlanBuilder, keys: KeyGroup) -> Plan {
-    let (mut plan, all) = (cluster(builder, keys, 0), keys.only(All));
+    let mut plan = cluster(builder, keys, 0);
+    let all = keys.only(All);
     (plan.knobs.snapshot_bytes, plan.net.drop_reply) = (Some(1), 300_000);
     let append = |key| Op::Kv { after: SimDuration::ZERO, op: keys.op(KeyOp::Update, key) };
     let appends = |key| Client { ops: vec![append(key); 40], ..idle_client(All) };

@@ -139,7 +139,8 @@ impl Shuttle {
     }
 
     async fn get(&mut self, gid: Gid) -> Result<Option<(String, Version)>, GroupError> {
-        let (key, began) = (self.key.clone(), self.env.now());
+        let key = self.key.clone();
+        let began = self.env.now();
         loop {
             let may_refuse = self.owner() == Some(gid) && self.env.now() < began + OWNER_PATIENCE;
             match self.clerk(gid).get(&key).await {

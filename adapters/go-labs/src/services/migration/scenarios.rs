@@ -265,7 +265,8 @@ fn same_configurations(builder: &mut PlanBuilder) -> Plan {
 
 /// The second client still tries the old leader first.
 fn stale_leader(builder: &mut PlanBuilder) -> Plan {
-    let (mut script, old) = (MigrationScript::new(builder, 1, None), Selector::bound("old"));
+    let mut script = MigrationScript::new(builder, 1, None);
+    let old = Selector::bound("old");
     script.plan.clients.push(idle_client(All));
     script.run([Join(vec![2])]).invoke(2, custom(&QueryAll)).await_completed(2, 1);
     script.plan.bind("old", Leader).disconnect(old.clone()).wait_leader(old.not());
