@@ -67,6 +67,13 @@ impl Probes {
         }
     }
 
+    /// Gives each current probe its whole time again.
+    pub(crate) fn renew_deadlines(&self, now: Time) {
+        for own in lock(&self.0).values_mut() {
+            own.since = own.since.and(Some(now));
+        }
+    }
+
     /// The client that has worked on its current probe for the longest time, and since when.
     fn oldest(&self) -> Option<(Time, u32)> {
         let all = lock(&self.0);
@@ -84,16 +91,20 @@ impl PlanRunner {
         unpinned.map(|(_, number)| number).collect()
     }
 
-    /// Waits until all probes are finished. Each must take no longer than the plan allows.
-    pub(crate) async fn expect_probes(&mut self, when: &str) -> Result<(), Stop> {
+    /// Waits until all probes are finished, or until one has taken longer than the plan allows.
+    pub(crate) async fn overdue_client(&mut self) -> Option<u32> {
         let within = self.plan.final_phase.within;
         let overdue_or_done = |runner: &mut PlanRunner| match runner.shared.probes.oldest() {
             Some((since, client)) => (runner.lab.now() > since + within.0).then_some(Some(client)),
             None => Some(None),
         };
-        let Some(client) = self.wait_until(Time::NEVER, overdue_or_done).await.flatten() else {
-            return Ok(());
-        };
+        self.wait_until(Time::NEVER, overdue_or_done).await.flatten()
+    }
+
+    /// Waits until all probes are finished. None may be overdue.
+    pub(crate) async fn expect_probes(&mut self, when: &str) -> Result<(), Stop> {
+        let Some(client) = self.overdue_client().await else { return Ok(()) };
+        let within = self.plan.final_phase.within;
         let Probe { op, .. } = self.shared.probes.current(client).await;
         let what = match op {
             KvOp::Put { key, .. } => format!("write `{key}`"),

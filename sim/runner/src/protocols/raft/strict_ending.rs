@@ -169,7 +169,7 @@ impl PlanRunner {
     // --- lasting faults
 
     /// Draws a fault that a minority may have without stopping its group.
-    fn draw_lasting_fault(&mut self, has_clients: bool) -> LastingFault {
+    fn draw_lasting_fault(&mut self, with_leader: bool, has_clients: bool) -> LastingFault {
         use LastingFault::*;
         let knobs = &self.plan.knobs;
         let mut faults = vec![Down, Down, Paused, CutOff];
@@ -184,6 +184,12 @@ impl PlanRunner {
             let least = if clients_can_wait { timeout / 8 } else { 2 * timeout };
             let sync = SimDuration(self.rng.duration_between(least, least + 2 * timeout));
             faults.extend(has_clients.then_some(SlowDisk(sync)));
+            // That range seldom gives a disk that is too slow for an attempt, yet too fast for a
+            // handover. Where the settings allow one, it replaces the second `Down`.
+            let attempt = knobs.attempt_timeout.0;
+            if with_leader && has_clients && clients_can_wait && attempt < timeout / 2 {
+                faults[1] = SlowDisk(SimDuration(attempt / 2 + timeout / 4));
+            }
         }
         if has_clients && self.free_space_on_full_disks().is_some() {
             faults.extend([FullDisk, FullDisk]);
@@ -220,7 +226,7 @@ impl PlanRunner {
         with_leader: bool,
     ) -> Result<(), Stop> {
         let has_clients = !all.clients.is_empty();
-        let fault = self.draw_lasting_fault(has_clients);
+        let fault = self.draw_lasting_fault(with_leader, has_clients);
         let minorities = all.groups.iter().map(|group| self.draw_minority(*group, with_leader));
         let faulty = minorities.fold(NodeSet::NONE, NodeSet::or);
         if faulty.is_empty() {
@@ -232,6 +238,9 @@ impl PlanRunner {
         if has_clients {
             let large = self.free_space_on_full_disks().filter(|_| fault == LastingFault::FullDisk);
             self.assign_probes(all, large);
+            if fault == LastingFault::FullDisk {
+                self.keep_full(faulty).await;
+            }
             self.expect_probes(&when).await?;
         } else {
             for group in all.groups.clone() {
@@ -247,6 +256,23 @@ impl PlanRunner {
         }
         self.end_lasting_fault(fault, faulty);
         Ok(())
+    }
+
+    /// Waits for the probes. A server that frees some space can log entries again, and then limits
+    /// the writes of its group by design. So other programs take that space too.
+    async fn keep_full(&mut self, servers: NodeSet) {
+        loop {
+            let used = servers.iter().map(|it| (it, self.used_bytes(it, DiskVersion::Current)));
+            let used = Vec::from_iter(used);
+            if self.overdue_client().await.is_none()
+                || !used.into_iter().any(|(node, used)| self.has_freed_space(node, used))
+            {
+                return;
+            }
+            self.lab.note(None, "other programs take the space that the servers have freed");
+            self.begin_lasting_fault(LastingFault::FullDisk, servers);
+            self.shared.probes.renew_deadlines(self.lab.now());
+        }
     }
 
     /// All disks fill. No leader may hand over, and reads must succeed even under new leaders.
