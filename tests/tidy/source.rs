@@ -130,7 +130,7 @@ fn is_text(file: &DirEntry) -> bool {
     }
 }
 
-/// Excludes build output, which cargo marks, and hidden files except the shared settings.
+/// Excludes the output of builds and campaigns, and hidden files except the shared settings.
 fn is_included(entry: &DirEntry) -> bool {
     if entry.depth() == 0 {
         return true;
@@ -138,7 +138,7 @@ fn is_included(entry: &DirEntry) -> bool {
     let name = entry.file_name().to_string_lossy();
     let is_hidden = name.starts_with('.') && name != ".cargo" && name != ".github";
     let is_built = entry.file_type().is_dir()
-        && (name == "target" || entry.path().join("CACHEDIR.TAG").exists());
+        && (name == "target" || name == "failures" || entry.path().join("CACHEDIR.TAG").exists());
     !(is_hidden || is_built)
 }
 
