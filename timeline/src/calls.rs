@@ -7,6 +7,8 @@ use std::collections::BTreeSet;
 
 /// In the reply of a student's service, this precedes the arguments of the call.
 pub const IN_REPLY_TO: &str = "  (to ";
+/// In a line of a violation, this stands between a group and a quoted key.
+pub const ANSWERS_A_GET: &str = " answers a get of ";
 
 /// The parts of the text of a message.
 #[derive(Clone, Copy)]
@@ -100,6 +102,19 @@ pub(crate) fn operations_of(timeline: &Timeline, violation: &FailedCheck) -> Vec
     }
 }
 
+/// The answers with which the groups that a violation names have claimed a shard.
+pub(crate) fn claims_of(timeline: &Timeline, violation: &FailedCheck) -> Vec<usize> {
+    let Timeline { events, lanes, .. } = timeline;
+    let claims = violation.detail.lines().filter_map(|line| {
+        let (group, key) = line.trim_start().split_once(ANSWERS_A_GET)?;
+        events[..violation.event].iter().rposition(|it| {
+            let arguments = CallText::answer(it).and_then(|call| call.arguments);
+            lanes[it.lane].group == group && arguments.is_some_and(|it| it.contains(key))
+        })
+    });
+    claims.collect()
+}
+
 /// The last event that can be a cause. A history is checked long after its last contradiction.
 pub(crate) fn horizon_of(timeline: &Timeline, violation: &FailedCheck) -> usize {
     let is_in_conflict = |it: &TimelineEvent| {
@@ -159,6 +174,28 @@ pub(crate) fn answers_to(timeline: &Timeline, invoked: usize) -> Vec<usize> {
             && peer_of(timeline, &events[*at]) == Some(client)
     };
     (invoked..events.len()).take_while(is_open).filter(is_answer).collect()
+}
+
+/// An answer that has decided a result of a violation.
+#[derive(Clone, Copy)]
+pub(crate) struct FinalAnswer {
+    /// The invocation of the operation. For a claim, the arrival of its request.
+    pub began: usize,
+    pub request: usize,
+    pub answer: usize,
+}
+
+pub(crate) fn final_answers(timeline: &Timeline, violation: &FailedCheck) -> Vec<FinalAnswer> {
+    let operations = operations_of(timeline, violation).into_iter();
+    let of_operations =
+        operations.filter_map(|it| Some((Some(it), answers_to(timeline, it).pop()?)));
+    let claims = claims_of(timeline, violation).into_iter().map(|answer| (None, answer));
+    let all = of_operations.chain(claims).filter_map(|(invoked, answer)| {
+        CallText::of(&timeline.events[answer]).filter(|it| !it.is_refusal())?;
+        let request = request_of(timeline, answer)?;
+        Some(FinalAnswer { began: invoked.unwrap_or(request), request, answer })
+    });
+    all.collect()
 }
 
 /// Whether a text contains a word, and not only a longer word that begins with it.

@@ -8,6 +8,10 @@ use crate::evidence::Evidence;
 use crate::note::SimulatorNote;
 use crate::{Causality, EventKind, FailedCheck, Timeline, TimelineEvent, story};
 
+/// The directories of Go's standard library in which a program may panic.
+const GO_PACKAGES: &str = "bufio bytes container context crypto encoding fmt internal io log maps \
+    math net os reflect runtime slices sort strconv strings sync syscall time";
+
 /// A line of source, and the event that it belongs to.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Excerpt {
@@ -121,8 +125,10 @@ pub fn shown_source(event: &TimelineEvent) -> Option<&str> {
 /// Whether a file belongs to the laboratory or to a standard library.
 fn is_foreign(file: &str) -> bool {
     let ours = ["labrpc/src/", "sim/runner/src/", "course/labs/src/", "course/tester/src/"];
+    let is_of_go = |(package, _)| GO_PACKAGES.split_whitespace().any(|it| it == package);
     ours.iter().any(|it| file.contains(it))
-        || ["runtime/", "sync/", "internal/", "/rustc/"].iter().any(|it| file.starts_with(it))
+        || file.starts_with("/rustc/")
+        || file.contains(".go") && file.split_once('/').is_some_and(is_of_go)
 }
 
 /// Reads `FILE:LINE` and `FILE:LINE:COLUMN`.
@@ -145,6 +151,7 @@ fn a_place_is_found_in_a_panic_a_stack_and_a_note() {
     for (text, place) in [
         ("S1 panicked: at most 3 (at src/a b.rs:7:9)", Some(("src/a b.rs", 7))),
         ("S1 panicked\n  runtime/x.go:1  panic\n  my labs/r.go:12  f", Some(("my labs/r.go", 12))),
+        ("S1 panicked\n  time/tick.go:59  time.Stop\n  ./r.go:3  f", Some(("./r.go", 3))),
         ("waits here:\n  chan send in applier (./raft.go:160)", Some(("./raft.go", 160))),
         ("they send at a/r.go:5 and at a/r.go:6", Some(("a/r.go", 5))),
         ("S1 halts (at labrpc/src/sim/env.rs:198:5)", None),

@@ -43,7 +43,7 @@ pub use story::story;
 /// For the packages of shardlab. These items may change in any release.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::calls::IN_REPLY_TO;
+    pub use crate::calls::{ANSWERS_A_GET, IN_REPLY_TO};
     pub use crate::excerpt::{Excerpt, shown_source};
     pub use crate::lesson::choose_lesson;
     pub use crate::note::SimulatorNote;

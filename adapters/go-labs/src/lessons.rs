@@ -33,3 +33,12 @@ pub const UNORDERED_SAVES: Advice = (
 
 pub const OWN_PANIC: &str = "Either a type or a function of the skeleton differs from what \
     shardlab expects, or shardlab has a bug. If you have changed none of them, please report this.";
+
+pub(crate) const MISUSED_TIMER: Advice = (
+    &["panic"],
+    "time.(*Ti",
+    "2",
+    "Call `Stop` and `Reset` only on the pointer that `time.NewTimer` or `time.NewTicker` has \
+     returned. Check that it is set by then, and that it is not a copy of the struct: since Go \
+     1.23, a call on a copy corrupts memory.",
+);

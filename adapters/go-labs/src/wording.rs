@@ -4,7 +4,7 @@
 //! the message says.
 
 use crate::labs::{Design, Lab};
-use crate::lessons::{Advice, LAB_INTERFACE, OWN_PANIC, UNORDERED_SAVES};
+use crate::lessons::{Advice, LAB_INTERFACE, MISUSED_TIMER, OWN_PANIC, UNORDERED_SAVES};
 use crate::program::GoPart;
 use crate::{raft, services};
 use shardlab_labs::shard::key_to_shard;
@@ -34,7 +34,7 @@ impl GoPart {
             Lab::Raft => Vec::from_iter(raft::advice::ADVICE),
             _ => services::advice::of(self.checkout.design).collect(),
         };
-        table.push(&UNORDERED_SAVES);
+        table.extend([&UNORDERED_SAVES, &MISUSED_TIMER]);
         table.retain(|(checks, words, part, _)| {
             checks.contains(&&*found.check) && found.detail.contains(words) && *part <= self.name
         });
@@ -122,7 +122,8 @@ impl Wording for GoPart {
         let ours = ["labrpc/", "labgob/", "shardlab/", "tester1/"]
             .map(|package| format!("  {module}/{package}"));
         let is_ours = |line: &str| {
-            line.starts_with("  reflect/") || ours.iter().any(|start| line.starts_with(start))
+            ["  reflect/", "  runtime/"].iter().any(|start| line.starts_with(start))
+                || ours.iter().any(|start| line.starts_with(start))
         };
         let lines = Vec::from_iter(found.detail.lines().filter(|line| !is_ours(line)));
         found.detail = self.sentence(self.checkout.with_paths(&lines.join("\n")));

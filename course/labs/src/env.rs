@@ -36,8 +36,8 @@ pub struct RunSettings {
 /// Lets the tester delay a call before it is sent, or lose it: see [`Env::with_gate`].
 pub type CallGate = Arc<dyn Fn(NodeId, Kind) -> BoxFuture<'static, bool> + Send + Sync>;
 
-/// Gets the content of a call or a reply, just before it is sent.
-type Announcer = Arc<dyn Fn(&dyn Fn() -> String) + Send + Sync>;
+/// Gets the content of a call or a reply just before it is sent, and for a reply its handler.
+type Announcer = Arc<dyn Fn(&dyn Fn() -> String, Option<SourceLine>) + Send + Sync>;
 
 /// Decodes a request and starts its handler. `None`: the request cannot be decoded.
 type Handler = Arc<dyn Fn(&[u8]) -> Option<BoxFuture<'static, Bytes>> + Send + Sync>;
@@ -138,7 +138,7 @@ impl Env {
             self.sleep(timeout).await;
             return None;
         }
-        let request = announced(self.announcer.as_ref(), args);
+        let request = announced(self.announcer.as_ref(), args, None);
         let reply = self.node.call(to, A::KIND, request, self.now() + timeout).await;
         reply.ok().map(|reply| crate::decode(&reply))
     }
@@ -151,10 +151,11 @@ impl Env {
         F: Future<Output = A::Reply> + Send + 'static,
     {
         let announcer = self.announcer.clone();
+        let source = Some(Location::caller());
         let erased: Handler = Arc::new(move |body| {
             let reply = handler(labgob::decode(body).ok()?);
             let announcer = announcer.clone();
-            Some(reply.map(move |reply| announced(announcer.as_ref(), &reply)).boxed())
+            Some(reply.map(move |reply| announced(announcer.as_ref(), &reply, source)).boxed())
         });
         self.add_handler(A::KIND, erased);
     }
@@ -185,8 +186,12 @@ impl Env {
 }
 
 /// Encodes the message that is sent next.
-fn announced(announcer: Option<&Announcer>, value: &impl Serialize) -> Bytes {
-    announcer.inspect(|announce| announce(&|| crate::content::of(value)));
+fn announced(
+    announcer: Option<&Announcer>,
+    value: &impl Serialize,
+    source: Option<SourceLine>,
+) -> Bytes {
+    announcer.inspect(|announce| announce(&|| crate::content::of(value), source));
     crate::encode(value)
 }
 

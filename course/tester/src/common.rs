@@ -24,7 +24,9 @@ impl PartUnderTest {
     /// The same for a service, whose calls a trace shows with their contents.
     pub fn service_env(&self, node: labrpc::Env, plan: &Plan, referee: &dyn Referee) -> Env {
         match (referee.observer_of_code(&node), self.env(node, &plan.bug)) {
-            (Some(code), env) => env.with_announcer(Arc::new(move |it| code.announce(it))),
+            (Some(code), env) => {
+                env.with_announcer(Arc::new(move |it, line| code.announce(it, line)))
+            }
             (None, env) => env,
         }
     }

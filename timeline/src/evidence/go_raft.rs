@@ -33,12 +33,14 @@ pub(super) struct Grant {
 
 impl RaftField {
     fn is_named(self, path: &str) -> bool {
-        let Some(path) = path.strip_prefix("Raft.") else { return false };
+        let own = path.strip_prefix("Raft.").filter(|it| !it.starts_with("persister."));
+        let Some(path) = own else { return false };
         let name = path.rsplit('.').next().unwrap_or(path).to_lowercase().replace('_', "");
         let names: &[&str] = match self {
             RaftField::Term => &["currentterm", "curterm", "currterm", "term"],
             RaftField::Vote => &["votedfor", "votefor"],
-            RaftField::Role => &["state", "role", "status", "isleader", "identity", "serverstate"],
+            RaftField::Role if name.ends_with("state") || name.ends_with("role") => return true,
+            RaftField::Role => &["status", "isleader", "identity"],
             RaftField::Log => &["log", "logs", "entries", "logentries"],
             RaftField::Commit => &["commitindex", "commitidx", "committedindex"],
             RaftField::Match => &["matchindex", "matchidx"],

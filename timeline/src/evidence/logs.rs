@@ -3,7 +3,7 @@
 use super::Evidence;
 use super::go_raft::GoRaft;
 use super::go_raft::RaftField::{Commit, Log, Match, Term};
-use crate::calls::{CallText, number, peer_of};
+use crate::calls::{CallText, number, peer_of, request_of};
 use crate::model::is_election;
 use crate::{EventKind, TimelineEvent};
 
@@ -26,6 +26,7 @@ pub(super) fn lost_entry(raft: &GoRaft<'_>) -> Option<Evidence> {
     let entry = LostEntry { raft, index, length, commit: events.iter().position(commits)? };
     let rules = [
         LostEntry::committed_in_old_term,
+        LostEntry::reply_of_old_term,
         LostEntry::committed_without_majority,
         LostEntry::forgotten,
         LostEntry::truncated,
@@ -42,6 +43,12 @@ pub(super) fn lost_entry(raft: &GoRaft<'_>) -> Option<Evidence> {
 impl LostEntry<'_> {
     fn committer(&self) -> usize {
         self.raft.events[self.commit].lane
+    }
+
+    /// The first later event. The fields that change under one lock are reported in any order.
+    fn after_commit(&self) -> usize {
+        let events = self.raft.events;
+        events.partition_point(|it| it.time <= events[self.commit].time)
     }
 
     fn first_apply(&self, lane: Option<usize>) -> Option<usize> {
@@ -91,6 +98,35 @@ impl LostEntry<'_> {
         })
     }
 
+    /// The leader that has committed the index has counted a reply from an earlier term.
+    fn reply_of_old_term(&self) -> Option<Evidence> {
+        let raft = self.raft;
+        let leader = self.committer();
+        let election = raft.last(leader, self.commit, is_election)?;
+        let term = raft.value(leader, Term, self.commit)?;
+        (election..self.after_commit()).rev().find_map(|write| {
+            let event = &raft.events[write];
+            let values = Match.set_by(event).filter(|_| event.lane == leader)?;
+            let arrival = self.input_of(write).filter(|at| *at > election && self.is_reply(*at))?;
+            let reply = &raft.events[arrival];
+            let position = |peer| raft.group_of(leader).iter().position(|it| *it == peer);
+            let nth = peer_of(raft.timeline, reply).and_then(position)?;
+            let value =
+                |text: &str| text.trim_matches(['[', ']']).split(' ').nth(nth)?.parse().ok();
+            let before = Match.set_by(&raft.events[raft.last_write(leader, Match, write)?])?;
+            let counts = value(before) < Some(self.index) && value(values) >= Some(self.index);
+            let request = request_of(raft.timeline, reply.cause?).filter(|_| counts)?;
+            let before_entries = raft.events[request].text.split('[').next()?;
+            let old = number(before_entries, |name| name == "term")?;
+            let lesson = format!(
+                "{} leads T{term}, and counts a reply to its request of T{old}. After each `Call`, \
+                 a sender must check that the term is still that of its request.",
+                raft.name(leader)
+            );
+            (old < term).then(|| Evidence::at([write, arrival], "which counts the reply", lesson))
+        })
+    }
+
     fn committed_without_majority(&self) -> Option<Evidence> {
         let raft = self.raft;
         let leader = self.committer();
@@ -112,9 +148,7 @@ impl LostEntry<'_> {
              accepted in this term."
         );
         let mut found = Evidence::at([self.commit], "which commits the entry", lesson);
-        // The fields that change under one lock are reported in any order.
-        let moment = raft.events.partition_point(|it| it.time <= raft.events[self.commit].time);
-        if let Some(write) = raft.last_write(leader, Match, moment) {
+        if let Some(write) = raft.last_write(leader, Match, self.after_commit()) {
             let values = Match.set_by(&raft.events[write])?.trim_matches(['[', ']']).split(' ');
             let is_false = |(value, lane): (&str, &usize)| {
                 *lane != leader && value.parse().ok() >= Some(index) && !has_had(&lane)

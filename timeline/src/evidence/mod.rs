@@ -1,16 +1,24 @@
 //! Follows a violation back to the event that has broken a rule.
 //!
 //! The checks of a student's code see only effects, such as two leaders. But the calls and the
-//! fields in a recorded run often prove the cause, such as two votes of one server. Each rule here
-//! has a result only if the run shows that it was broken.
+//! fields in a recorded run often prove the cause, such as two votes of one server. A rule here
+//! gives a lesson only if the run shows that it was broken. Otherwise it can still name events.
 
+mod configurations;
 mod go_raft;
 mod logs;
 mod moves;
+mod puts;
 mod reads;
+mod stalls;
+mod state_machine;
+#[cfg(test)]
+mod tests;
 mod votes;
 
-use crate::Timeline;
+use crate::{FailedCheck, Timeline};
+
+type Rule = fn(&Timeline, &FailedCheck) -> Option<Evidence>;
 
 /// What a run shows about the cause of its violation.
 pub(crate) struct Evidence {
@@ -25,15 +33,28 @@ pub(crate) struct Evidence {
 impl Evidence {
     pub(crate) fn of(timeline: &Timeline) -> Option<Evidence> {
         let violation = timeline.violation.as_ref()?;
-        match &*violation.check {
-            "election-safety" => votes::two_leaders(&go_raft::GoRaft::of(timeline)?),
-            "committed-immutable" => logs::lost_entry(&go_raft::GoRaft::of(timeline)?),
-            "linearizability" => reads::without_log(timeline, violation)
-                .or_else(|| moves::late_step(timeline, violation)),
-            "error-justified" => reads::without_log(timeline, violation),
-            "one-owner" => moves::late_step(timeline, violation),
-            _ => None,
-        }
+        let rules: &[Rule] = match &*violation.check {
+            "election-safety" => return votes::two_leaders(&go_raft::GoRaft::of(timeline)?),
+            "committed-immutable" => return logs::lost_entry(&go_raft::GoRaft::of(timeline)?),
+            "linearizability" | "error-justified" | "one-owner" | "step-effect" => &[
+                reads::without_log,
+                moves::changed_freeze,
+                moves::answer_after_freeze,
+                puts::forgotten_attempt,
+                puts::missing_key,
+                moves::late_step,
+            ],
+            "config-sequence" | "config-balance" => {
+                &[puts::own_put_refused, configurations::origin]
+            }
+            "progress" | "availability" | "agreement" | "convergence" => {
+                &[stalls::stubborn_clerk, stalls::endless_refusal]
+            }
+            "snapshot-state" | "snapshot-due" => &[state_machine::wrong_snapshot],
+            "submit-result" | "submit-returns" => &[state_machine::replaced_call],
+            _ => &[],
+        };
+        rules.iter().find_map(|rule| rule(timeline, violation))
     }
 
     /// The line of the first event has made the mistake.

@@ -1,7 +1,7 @@
 //! Whether a wrong result has come from the log at all.
 
 use super::Evidence;
-use crate::calls::{CallText, answers_to, fields, operations_of, peer_of, request_of};
+use crate::calls::{CallText, FinalAnswer, answers_to, fields, final_answers, peer_of, request_of};
 use crate::model::is_election;
 use crate::{EventKind, FailedCheck, Timeline};
 use std::collections::BTreeSet;
@@ -22,11 +22,10 @@ pub(super) fn without_log(timeline: &Timeline, violation: &FailedCheck) -> Optio
                 && peer_of(timeline, it).is_some_and(|peer| are_peers(peer, server))
         })
     };
-    operations_of(timeline, violation).into_iter().find_map(|invoked| {
-        let answers = answers_to(timeline, invoked);
-        let answer = answers.last().copied().filter(|it| !refuses(*it))?;
+    final_answers(timeline, violation).into_iter().find_map(|it| {
+        let FinalAnswer { began, request, answer } = it;
+        let answers = if began < request { answers_to(timeline, began) } else { Vec::new() };
         let server = events[answer].lane;
-        let request = request_of(timeline, answer)?;
         // A server may answer a retry from its table of duplicates, if the request has an id.
         let mut names = fields(&events[request].text).map(|(name, _)| name);
         let has_id = names.any(|name| name != "key");
@@ -41,7 +40,7 @@ pub(super) fn without_log(timeline: &Timeline, violation: &FailedCheck) -> Optio
         let election = events[..answer]
             .iter()
             .rposition(|it| is_election(it) && are_peers(it.lane, server))?;
-        if (has_id && (invoked..request).any(may_be_logged)) || !is_given_alone(request, answer) {
+        if (has_id && (began..request).any(may_be_logged)) || !is_given_alone(request, answer) {
             return None;
         }
         let name = &lanes[server].name;
@@ -52,9 +51,9 @@ pub(super) fn without_log(timeline: &Timeline, violation: &FailedCheck) -> Optio
             format!(", although {leader} leads by then")
         };
         let lesson = format!(
-            "{name} answers e{} without a word from any other server{although}. Its own state may \
+            "{name} answers in e{} without a word from any other server{although}. Its own state may \
              be out of date, so the handler must take each result from the log, even for a get.",
-            timeline.number(invoked)
+            timeline.number(answer)
         );
         Some(Evidence::at([answer, election], "which answers without the log", lesson))
     })

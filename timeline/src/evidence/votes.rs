@@ -97,7 +97,8 @@ fn without_majority(
     }
     let lesson = format!(
         "{} leads T{term} with the votes of {} of {servers} servers. A majority is more than half, \
-         each server counts once, and a reply counts only in the term of its request.",
+         each server counts once, and a vote counts only in the term of its request. Check that \
+         term under the same lock under which the server becomes leader.",
         raft.name(leader),
         voters.len()
     );

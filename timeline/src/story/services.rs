@@ -3,7 +3,8 @@
 
 use super::faults::{FaultKind, joint_crashes};
 use crate::calls::{
-    CallText, answers_to, horizon_of, mentions, operations_of, request_of, shard_of, steps_of,
+    CallText, answers_to, claims_of, horizon_of, mentions, operations_of, request_of, shard_of,
+    steps_of,
 };
 use crate::model::is_election;
 use crate::{EventKind, FailedCheck, Timeline, TimelineEvent};
@@ -31,6 +32,7 @@ pub(super) fn threads(timeline: &Timeline, violation: &FailedCheck) -> Option<Ve
     let run = ServiceRun { timeline, horizon: horizon_of(timeline, violation) };
     let operations = operations_of(timeline, violation);
     let mut threads = Vec::from_iter(operations.iter().map(|invoked| run.attempts(*invoked)));
+    threads.push(claims_of(timeline, violation));
     let shard = shard_of(violation);
     threads.extend(shard.map(|shard| run.moves_of(shard)).into_iter().flatten());
     if threads.iter().all(Vec::is_empty) {

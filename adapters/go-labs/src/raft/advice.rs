@@ -80,9 +80,15 @@ pub(crate) const ADVICE: &[Advice] = &[
     (&["committed-immutable"], "", "3C", "Call `persist` after each change to the log."),
     (
         &["apply-order"],
+        "directly after #0",
+        "3A",
+        "The first entry has index 1, and one goroutine must send all messages to `applyCh`.",
+    ),
+    (
+        &["apply-order"],
         "directly after",
         "3A",
-        "The first entry has index 1. Let one goroutine send all messages to `applyCh`, in order.",
+        "Let one goroutine send all messages to `applyCh`, in order and without a gap.",
     ),
     (
         &["apply-order"],
@@ -139,8 +145,8 @@ pub(crate) const ADVICE: &[Advice] = &[
         &["panic"],
         "",
         "3A",
-        "The first line of the stack in your own files is where it panics; the mistake can be in \
-         a caller. The key events show what led there.",
+        "The first line of the stack in your own files is where it panics. The mistake can also be \
+         in a caller, or in code that has changed the data before.",
     ),
 ];
 

@@ -21,6 +21,13 @@ const OF_ALL_YEARS: &[Advice] = &[
     ),
     (
         NO_RESULT,
+        "",
+        "4A",
+        "Find out whether the leader commits the command, applies it, and tells the handler. If it \
+         commits nothing, the mistake is in Raft: run `hunt 3`.",
+    ),
+    (
+        NO_RESULT,
         "makes no calls",
         "2",
         "The clerk is waiting for something other than a call, such as a lock or a channel.",
@@ -86,8 +93,8 @@ const OF_ALL_YEARS: &[Advice] = &[
         &["panic"],
         "",
         "2",
-        "The first line of the stack in your own files is where it panics; the mistake can be in \
-         a caller. The key events show what led there.",
+        "The first line of the stack in your own files is where it panics. The mistake can also be \
+         in a caller, or in code that has changed the data before.",
     ),
 ];
 
@@ -104,6 +111,13 @@ const SINCE_2025: &[Advice] = &[
         "",
         "4A",
         "An attempt that ends with `ErrWrongLeader` can still take effect. A get needs `Submit` too.",
+    ),
+    (
+        WRONG_RESULT,
+        "",
+        "4B",
+        "After a restart, Raft must deliver each committed entry again, in order and without a \
+         gap. It must wait for as long as the service takes to read `applyCh`.",
     ),
     (
         WRONG_RESULT,
@@ -128,8 +142,15 @@ const SINCE_2025: &[Advice] = &[
         NO_RESULT,
         "",
         "5A",
-        "A clerk asks for the configuration again if its group stays silent. A controller retries \
-         each step until the group accepts it. A snapshot records which shards the group serves.",
+        "After a restart, a server must serve the same shards as before. A snapshot records them. \
+         Without one, the server executes its log again, so it must begin as at its first start.",
+    ),
+    (
+        NO_RESULT,
+        "",
+        "5A",
+        "A controller retries each step until the group accepts it, and a clerk asks for the \
+         configuration again if its group refuses a key or stays silent.",
     ),
     (
         WRONG_RESULT,

@@ -20,6 +20,8 @@ use std::time::Duration;
 
 /// The part from which a server must persist its state itself. Before, the node does that.
 const PERSISTENCE: &str = "3C";
+/// The part from which the service is the student's too.
+const SERVICES: &str = "4A";
 /// A server that keeps its deadline in the past gets this many timeouts at one instant.
 const MAX_TIMEOUTS_AT_ONCE: u32 = 100;
 
@@ -176,6 +178,7 @@ impl RaftNode {
 
     /// Appends a command if this server leads. Returns the index and the term that the command has
     /// if it is ever committed.
+    #[track_caller]
     pub fn start(&self, command: Bytes) -> Option<(Index, Term)> {
         let index = self.call("start", |raft, io| raft.start(command, io))?;
         Some((index, self.state().0))
@@ -188,6 +191,7 @@ impl RaftNode {
     }
 
     /// Hands over the state of the service after the entry `index`, so that the log can shrink.
+    #[track_caller]
     pub fn snapshot(&self, index: Index, data: Bytes) {
         self.call("snapshot", |raft, io| raft.snapshot(index, data, io));
     }
@@ -198,10 +202,13 @@ impl RaftNode {
     }
 
     /// A step on behalf of the service.
+    #[track_caller]
     fn call<T>(&self, name: &'static str, step: impl FnOnce(&mut dyn Raft, &mut Io) -> T) -> T {
         let mut driver = lock(&self.0);
         let me = driver.io.env.me();
+        driver.reported.service_line = driver.io.is_tested(SERVICES).then_some(Location::caller());
         let result = within(|| Activity::function(me, name), || driver.step(false, step));
+        driver.reported.service_line = None;
         let deadline = driver.raft.deadline();
         if let Some((_, task)) = driver.timer.take_if(|(armed, _)| deadline < *armed) {
             task.wake();
@@ -304,6 +311,8 @@ struct ReportedStatus {
     role: ServerRole,
     log: LogMark,
     commit_index: Index,
+    /// During a call of a student's service, its line stands for the changes of the log.
+    service_line: Option<SourceLine>,
 }
 
 impl ReportedStatus {
@@ -313,7 +322,7 @@ impl ReportedStatus {
         let last = (log.last_index(), log.last_term());
         node.emit_from(&Event::Recovered { term, vote: voted_for, snapshot, last }, None);
         let (role, commit_index) = (ServerRole::Follower, snapshot.0);
-        ReportedStatus { term, voted_for, role, log: log.mark(), commit_index }
+        ReportedStatus { term, voted_for, role, log: log.mark(), commit_index, service_line: None }
     }
 
     fn report_state(&mut self, node: &labrpc::Env, status: RaftStatus<'_>, is_install: bool) {
@@ -341,7 +350,7 @@ impl ReportedStatus {
                 true => Event::Installed { index, term, kept_suffix },
                 false => Event::Compacted { index, term },
             };
-            node.emit_from(&event, log.sources.compact);
+            node.emit_from(&event, self.service_line.or(log.sources.compact));
             self.commit_index = self.commit_index.max(index);
             // The checks assume that a snapshot removes a conflicting log. Entries that remain of
             // such a log are reported again, so that the checks see them.
@@ -355,7 +364,7 @@ impl ReportedStatus {
             let content = EntryPayload::Command(entry.command);
             node.emit_from(
                 &Event::Appended { index: Index(index), term: entry.term, content },
-                log.sources.push,
+                self.service_line.or(log.sources.push),
             );
         }
         (self.term, self.voted_for, self.role, self.log) =

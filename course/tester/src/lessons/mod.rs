@@ -114,7 +114,8 @@ pub fn name_shard(found: &mut Violation, shard_of: fn(&str) -> usize) {
     let quoted = |start, end| Some(first.split_once(start)?.1.split_once(end)?.0);
     let forms = [(" on \"", '"'), ("(\"", '"'), ("put of `", '`'), ("value of `", '`')];
     let key = forms.into_iter().find_map(|(start, end)| quoted(start, end));
-    if let Some(key) = key.filter(|it| !it.contains(['\\', '.']) && found.check != "panic") {
+    let lacks_shard = found.check != "panic" && !first.contains("shard ");
+    if let Some(key) = key.filter(|it| !it.contains(['\\', '.']) && lacks_shard) {
         found.detail = format!("{first}\n  \"{key}\" is in shard {}{rest}", shard_of(key));
     }
 }

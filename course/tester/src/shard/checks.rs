@@ -8,6 +8,7 @@ use labrpc::lock;
 use shardlab_labs::Env;
 use shardlab_labs::shard::{ConfigNum, ConnectGroup, Gid, GroupError, SHARDS, ShardConfig};
 use sim::oracle::CheckInfo;
+use sim::timeline::internal::ANSWERS_A_GET;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -36,6 +37,11 @@ const PROBE_PAUSE: Duration = Duration::from_millis(100);
 /// A clerk retries after `WrongGroup`, so an owner may refuse its shard for a moment, for example
 /// until it has applied its log after a restart.
 pub(super) const OWNER_PATIENCE: Duration = Duration::from_secs(3);
+
+/// No plan writes these keys, so the replies are small.
+fn probe_key(shard: usize) -> String {
+    key_in(shard, 'p')
+}
 
 /// The configurations that controllers were given, and those that queries have returned.
 #[derive(Default)]
@@ -114,7 +120,8 @@ impl ShardRun {
         for (shard, owner) in config.owners.into_iter().enumerate() {
             let serving = (FIRST_GROUP..).zip(&served).filter(|(_, shards)| shards[shard]);
             let expected = format!("configuration {} gives it to group {owner}", config.num);
-            let detail = match serving.map(|(gid, _)| gid).collect::<Vec<Gid>>()[..] {
+            let serving = Vec::from_iter(serving.map(|(gid, _)| gid));
+            let mut detail = match serving[..] {
                 [one, other, ..] => format!("groups {one} and {other} both serve shard {shard}"),
                 [] if lull.is_settled => format!("no group serves shard {shard}, but {expected}"),
                 [gid] if lull.is_settled && gid != owner => {
@@ -122,6 +129,9 @@ impl ShardRun {
                 }
                 _ => continue,
             };
+            for gid in serving {
+                detail += &format!("\n  group {gid}{ANSWERS_A_GET}{:?}", probe_key(shard));
+            }
             self.referee.violate(&ONE_OWNER, detail);
         }
         match lull.is_settled {
@@ -142,8 +152,7 @@ impl ShardRun {
         let mut served = [false; SHARDS];
         let mut patience = OWNER_PATIENCE;
         for (shard, is_served) in served.iter_mut().enumerate() {
-            // No plan writes these keys, so the replies are small.
-            let key = key_in(shard, 'p');
+            let key = probe_key(shard);
             *is_served = loop {
                 match clerk.get(&key).await {
                     Err(GroupError::Unknown) => env.sleep(PROBE_PAUSE).await,

@@ -40,7 +40,8 @@ fn a_crash_of_all_servers_is_one_key_event_and_its_lesson_is_about_snapshots() {
     let run = first_failure(solution::submission(), "5a-shutdown", "snapshot-omits-ownership");
     let events = key_events(&run);
     assert!(events.iter().any(|it| it.contains("S11 and S12: CRASH")), "{events:#?}");
-    assert!(run.violation.unwrap().lesson.starts_with("A snapshot must"));
+    let lesson = run.violation.unwrap().lesson;
+    assert!(lesson.contains("has frozen in e") && lesson.contains("snapshots must"), "{lesson}");
 }
 
 /// The service of lab 4 as a group that keeps all its shards.
@@ -90,4 +91,28 @@ fn a_group_that_reads_its_own_state_fails_and_no_move_is_blamed() {
         first_failure(submission, "5a-stale-leader", "get-skips-log").violation.unwrap();
     assert_eq!(violation.check, "linearizability");
     assert!(violation.lesson.contains("without a word from any other server"), "{violation:?}");
+}
+
+#[test]
+fn the_lesson_says_what_the_run_has_shown() {
+    for (scenario, bug, words) in [
+        ("4b-one-partition", "clerk-stays-with-silent-server", ", which leads."),
+        ("4b-leader-changes", "wrong-leader-means-not-executed", "must return `Maybe`"),
+        ("5a-join-leave", "group-clerk-never-gives-up", "never reads the configuration"),
+        ("5a-many-clerks", "version-error-after-move", "must return `Maybe`"),
+    ] {
+        let lesson = first_failure(solution::submission(), scenario, bug).violation.unwrap().lesson;
+        assert!(lesson.contains(words), "{bug}: {lesson}");
+    }
+}
+
+#[test]
+fn the_arrow_is_in_the_service_and_not_in_its_raft() {
+    for (scenario, bug, file) in [
+        ("4c-rsm-install", "snapshot-before-apply", "rsm.rs"),
+        ("4b-one-partition", "get-skips-log", "kvraft.rs"),
+    ] {
+        let excerpt = Excerpt::of(&first_failure(solution::submission(), scenario, bug));
+        assert_eq!(excerpt.map(|it| it.file), Some(format!("course/solution/src/{file}")));
+    }
 }

@@ -1,7 +1,7 @@
 //! What a server tells the laboratory about its own source code, if that is instrumented.
 
 use crate::plan::lock_delay::LockPlace;
-use labrpc::Index;
+use labrpc::{Index, SourceLine};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,8 +13,9 @@ pub trait CodeObserver: Send + Sync {
     /// Names the line, as `file:line`, that causes the server's next event of this kind.
     fn locate(&self, act: CodeAct, line: Arc<str>);
 
-    /// Gives the content of the node's next message. Only a recorded run asks for the text.
-    fn announce(&self, _content: &dyn Fn() -> String) {}
+    /// Gives the content of the node's next message, and the handler if it is a reply. Only a
+    /// recorded run asks for the text.
+    fn announce(&self, _content: &dyn Fn() -> String, _handler: Option<SourceLine>) {}
 
     /// Adds an event. Returns false if the server has crashed.
     fn remark(&self, remark: CodeRemark) -> bool;

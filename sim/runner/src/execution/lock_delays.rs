@@ -7,7 +7,7 @@ use super::plan_runner::PlanRunner;
 use super::shared::Shared;
 use crate::monitor::Monitored;
 use labrpc::sim::{SimDuration, SimHandle};
-use labrpc::{Env, Rng, Time, lock};
+use labrpc::{Env, Rng, SourceLine, Time, lock};
 use sim_model::internal::{CodeAct, CodeObserver, CodeRemark, LockPlace};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
@@ -105,13 +105,16 @@ impl CodeObserver for BootObserver {
         });
     }
 
-    fn announce(&self, content: &dyn Fn() -> String) {
+    fn announce(&self, content: &dyn Fn() -> String, handler: Option<SourceLine>) {
         // The text comes from the code under test, which must not run while the ledger is locked.
         if self.lab.with_ledger(|ledger| ledger.recording.is_some()) {
             let announced = Some((self.env.id(), content()));
             self.lab.with_ledger(|ledger| {
                 ledger.recording.iter_mut().for_each(|it| it.announced.clone_from(&announced));
             });
+            if let Some(at) = handler {
+                self.locate(CodeAct::Reply, format!("{}:{}", at.file(), at.line()).into());
+            }
         }
     }
 
