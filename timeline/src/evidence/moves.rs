@@ -67,13 +67,12 @@ impl<'a> ShardSteps<'a> {
 /// A group has answered the same freeze with two contents, before any delete.
 pub(super) fn changed_freeze(timeline: &Timeline, violation: &FailedCheck) -> Option<Evidence> {
     let steps = ShardSteps::of(timeline, violation)?;
-    let freezes =
-        Vec::from_iter(steps.answers.iter().filter(|it| steps.frozen_bytes(**it).is_some()));
-    let (first, second) = freezes.iter().find_map(|&&second| {
+    let mut freezes = steps.answers.clone();
+    freezes.retain(|it| steps.frozen_bytes(*it).is_some());
+    let (first, second) = freezes.iter().find_map(|&second| {
         let group = steps.group(second);
-        let is_same =
-            |at: &&&usize| steps.group(***at) == group && steps.num(***at) == steps.num(second);
-        let first = **freezes.iter().find(is_same)?;
+        let is_same = |at: &usize| steps.group(*at) == group && steps.num(*at) == steps.num(second);
+        let first = freezes.iter().copied().find(is_same)?;
         let is_changed = steps.frozen_bytes(first) > steps.frozen_bytes(second);
         (is_changed && steps.arrivals("Delete", group, first..second).next().is_none())
             .then_some((first, second))

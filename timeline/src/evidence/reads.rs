@@ -51,8 +51,9 @@ pub(super) fn without_log(timeline: &Timeline, violation: &FailedCheck) -> Optio
             format!(", although {leader} leads by then")
         };
         let lesson = format!(
-            "{name} answers in e{} without a word from any other server{although}. Its own state may \
-             be out of date, so the handler must take each result from the log, even for a get.",
+            "{name} answers in e{} without a word from any other server{although}. Its own state \
+             may be out of date, so the handler must take each result from the log, even for a \
+             get.",
             timeline.number(answer)
         );
         Some(Evidence::at([answer, election], "which answers without the log", lesson))
