@@ -73,6 +73,7 @@ impl LeaderPatience {
     }
 
     /// A server has named a leader. Returns it, unless the clerk passes it over.
+    #[allow(unused_variables, reason = "only a planted bug uses `tuning`")]
     pub(super) fn weigh_hint(&mut self, leader: Option<NodeId>, tuning: &Tuning) -> Option<NodeId> {
         let was_late = leader.is_some_and(|it| self.timed_out.remove(&it));
         if was_late && !bug!(tuning, syncs::CLERK_NEVER_WAITS_LONGER) {

@@ -44,8 +44,8 @@ pub fn labs(root: &Path, out: &Path) -> Result<()> {
         "compat/redb_engine",
         "compat/ring_ids.rs",
     ];
-    library += "mod procedure;\npub use ring::operations::*;\n";
-    for lab in LABS.into_iter().chain(formats).chain(["procedure.rs"]) {
+    library += "mod gauge;\nmod procedure;\npub use ring::operations::*;\n";
+    for lab in LABS.into_iter().chain(formats).chain(["gauge.rs", "procedure.rs"]) {
         for file in WalkDir::new(root.join("src").join(lab)) {
             let file = file.map_err(|why| format!("cannot read the source of {lab}: {why}"))?;
             let path = file.path().strip_prefix(root).expect("the file is in the workspace");
