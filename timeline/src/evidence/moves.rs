@@ -83,7 +83,7 @@ pub(super) fn changed_freeze(timeline: &Timeline, violation: &FailedCheck) -> Op
          a frozen shard until the delete{}.",
         timeline.number(second),
         timeline.number(first),
-        if restart.is_some() { ", also in its snapshots" } else { "" }
+        if restart.is_some() { ", and include them in its snapshots" } else { "" }
     );
     let events = [second, first].into_iter().chain(restart).collect();
     Some(Evidence { events, line: None, lesson: Some(lesson) })

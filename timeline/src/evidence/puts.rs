@@ -41,8 +41,8 @@ pub(super) fn forgotten_attempt(timeline: &Timeline, violation: &FailedCheck) ->
     let arrival = (answer..violation.event).find(|at| events[*at].cause == Some(answer))?;
     let lesson = format!(
         "The put has reached a server more than once, and e{} may have taken effect. So the clerk \
-         must return `{prefix}Maybe`. It must remember each earlier attempt, whether that has got \
-         no reply or an error, and also when it turns to another server or group.",
+         must return `{prefix}Maybe`. It must remember every attempt that timed out or failed, \
+         even after it switches to another server or group.",
         timeline.number(first)
     );
     let line = Some((arrival, "which gets the last answer"));
