@@ -163,7 +163,7 @@ pub(crate) fn steps_of(timeline: &Timeline, shard: i64, horizon: usize) -> Vec<u
 pub(crate) fn answers_to(timeline: &Timeline, invoked: usize) -> Vec<usize> {
     let events = &timeline.events;
     let client = timeline.events[invoked].lane;
-    let key = events[invoked].text.split('"').nth(1).map(|key| format!("\"{key}\""));
+    let key = quoted_key(&events[invoked]);
     let is_about_key = |call: CallText<'_>| {
         key.as_ref().zip(call.arguments).is_none_or(|(key, arguments)| arguments.contains(key))
     };
@@ -196,6 +196,18 @@ pub(crate) fn final_answers(timeline: &Timeline, violation: &FailedCheck) -> Vec
         Some(FinalAnswer { began: invoked.unwrap_or(request), request, answer })
     });
     all.collect()
+}
+
+/// The key of an invocation, with its quotes.
+pub(crate) fn quoted_key(invocation: &TimelineEvent) -> Option<String> {
+    invocation.text.split('"').nth(1).map(|key| format!("\"{key}\""))
+}
+
+pub(crate) fn receives_snapshot(event: &TimelineEvent) -> bool {
+    event.kind == EventKind::Receive && {
+        let text = event.text.to_lowercase();
+        text.starts_with("installsnapshot") && !text.contains("reply")
+    }
 }
 
 /// Whether a text contains a word, and not only a longer word that begins with it.

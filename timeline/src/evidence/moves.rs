@@ -1,7 +1,9 @@
 //! Whether a group has broken a rule for the steps of a move.
 
 use super::Evidence;
-use crate::calls::{CallText, final_answers, horizon_of, number, shard_of, steps_of};
+use crate::calls::{
+    CallText, final_answers, horizon_of, number, receives_snapshot, shard_of, steps_of,
+};
 use crate::{EventKind, FailedCheck, StateChange, Timeline};
 use std::ops::Range;
 
@@ -56,10 +58,8 @@ impl<'a> ShardSteps<'a> {
     fn restart(&self, lane: usize, mut within: Range<usize>) -> Option<usize> {
         within.rfind(|at| {
             let event = &self.timeline.events[*at];
-            let installs = event.kind == EventKind::Receive
-                && event.text.to_lowercase().starts_with("installsnapshot")
-                && !event.text.to_lowercase().contains("reply");
-            event.lane == lane && (installs || event.changes.contains(&StateChange::Forget))
+            event.lane == lane
+                && (receives_snapshot(event) || event.changes.contains(&StateChange::Forget))
         })
     }
 }

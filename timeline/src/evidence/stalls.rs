@@ -1,7 +1,7 @@
 //! What repeats while a run makes no progress.
 
 use super::Evidence;
-use crate::calls::{CallText, fields, mentions, operations_of, peer_of, request_of};
+use crate::calls::{CallText, fields, mentions, operations_of, peer_of, quoted_key, request_of};
 use crate::model::is_election;
 use crate::{EventKind, FailedCheck, StateChange, Timeline, TimelineEvent};
 use std::collections::BTreeSet;
@@ -34,7 +34,7 @@ pub(super) fn stubborn_clerk(timeline: &Timeline, violation: &FailedCheck) -> Op
     let name = &lanes[client].name;
     let since_event = timeline.number(calls[0]);
     let first_line = violation.detail.lines().next()?;
-    let key = events[invoked].text.split('"').nth(1).map(|key| format!("\"{key}\""));
+    let key = quoted_key(&events[invoked]);
     let has_key = key.is_some_and(|key| events[last].text.contains(&key));
     if has_key && first_line.contains(" of group ") && !mentions(first_line, group) {
         let lesson = format!(

@@ -3,8 +3,8 @@
 
 use super::faults::{FaultKind, joint_crashes};
 use crate::calls::{
-    CallText, answers_to, claims_of, horizon_of, mentions, operations_of, request_of, shard_of,
-    steps_of,
+    CallText, answers_to, claims_of, horizon_of, mentions, operations_of, receives_snapshot,
+    request_of, shard_of, steps_of,
 };
 use crate::model::is_election;
 use crate::{EventKind, FailedCheck, Timeline, TimelineEvent};
@@ -132,12 +132,6 @@ impl ServiceRun<'_> {
         crashes.dedup_by_key(|at| self.timeline.events[*at].time);
         crashes.sort_by_key(|at| std::cmp::Reverse(joint_crashes(self.timeline, *at).len()));
         crashes.truncate(2);
-        let restores = |it: &TimelineEvent| {
-            let is_snapshot = it.text.to_lowercase().starts_with("installsnapshot");
-            it.kind == EventKind::Receive
-                && is_snapshot
-                && !it.text.to_lowercase().contains("reply")
-        };
         let is_of_shards = |it: &TimelineEvent| {
             let name = it.text.strip_prefix("sets ").and_then(|it| it.split(' ').next());
             let name = name.and_then(|it| it.split_once('.')).filter(|(of, _)| *of != "Raft");
@@ -153,7 +147,7 @@ impl ServiceRun<'_> {
         let cuts = self.latest(usize::MAX, |it| is_of(FaultKind::Partition, it));
         [
             crashes,
-            self.latest(1, |it| restores(it) && servers.contains(&it.lane)),
+            self.latest(1, |it| receives_snapshot(it) && servers.contains(&it.lane)),
             self.latest(2, |it| servers.first() == Some(&it.lane) && is_of_shards(it)),
             changes.take(1).collect(),
             cuts.into_iter().filter(begins).take(1).collect(),
