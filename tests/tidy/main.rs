@@ -12,6 +12,7 @@
 mod allow;
 mod area;
 mod build_once;
+mod install;
 mod layout;
 mod lost_paths;
 mod nightly_steps;
