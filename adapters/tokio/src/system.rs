@@ -104,8 +104,8 @@ impl<C: Clone + Send + 'static> BlackBox for TokioSystem<C> {
         vec![REAL_WORK, SERVER_RUNS]
     }
 
-    fn describe(&self, _: Kind, _: Direction, body: &[u8]) -> Option<String> {
-        requests::describe(body)
+    fn describe(&self, kind: Kind, _: Direction, body: &[u8]) -> Option<String> {
+        requests::describe(kind, body)
     }
 
     fn program(&self) -> Option<&dyn UserProgram> {

@@ -75,8 +75,8 @@ impl BlackBox for ServerSystem {
         self.0.checks.iter().chain(checks::built_in()).collect()
     }
 
-    fn describe(&self, _: Kind, _: Direction, body: &[u8]) -> Option<String> {
-        requests::describe(body)
+    fn describe(&self, kind: Kind, _: Direction, body: &[u8]) -> Option<String> {
+        requests::describe(kind, body)
     }
 
     fn module(&self) -> Option<&str> {

@@ -25,6 +25,8 @@ pub enum StreamError {
     AddressInUse,
     /// The local address is not one of this node.
     AddressNotAvailable,
+    /// The payload does not fit into a datagram.
+    MessageTooLong,
 }
 
 pub(crate) struct ConnectionEnd {

@@ -4,11 +4,12 @@
 //! `Env` while it holds that lock.
 
 use crate::connection::{ConnectionEnd, StreamError, WINDOW, wake};
+use crate::datagrams::{DATAGRAM, Datagram};
 use crate::network::{FaultChances, Kernels, LostPeer};
 use crate::segment::{EndId, Ipv4Addr, Segment, SegmentContent, SocketAddrV4};
 use crate::timers::KeepAlive;
 use bytes::Bytes;
-use labrpc::sim::{DropReason, Observed, SimCommand, View};
+use labrpc::sim::{DropReason, Observed, Packet, SimCommand, View};
 use labrpc::{Env, NodeId, Rng, Time, lock};
 use std::future::poll_fn;
 use std::io::Read;
@@ -61,6 +62,17 @@ impl StreamNetwork {
         host
     }
 
+    /// Whether a packet has data for a program: a part of a stream, or a datagram for an open port.
+    pub(crate) fn carries_data(&self, packet: &Packet) -> bool {
+        if packet.kind.name() != DATAGRAM {
+            return packet.kind.name() == "data";
+        }
+        let kernels = &mut *lock(&self.0);
+        let datagram = Datagram::decode(packet.kind, &packet.body);
+        let receiver = kernels.running.get_mut(&packet.to);
+        receiver.zip(datagram).is_some_and(|(kernel, it)| kernel.port_for(&it).is_some())
+    }
+
     /// Call this for each event of the run. It acts for the machines whose process is down.
     pub fn observe(&self, seen: &Observed<'_>, world: &View<'_>) {
         let kernels = &mut *lock(&self.0);
@@ -78,6 +90,7 @@ impl StreamNetwork {
             Observed::Crashed { node, power, .. } => kernels.crash(node, power),
             Observed::Lost { packet, why: DropReason::Down } => Vec::from_iter(
                 Segment::decode(&packet.body)
+                    .filter(|it| it.kind() == packet.kind)
                     .map(|it| LostPeer { end: it.to.other(), last_place: None })
                     .filter(is_reachable),
             ),
@@ -99,7 +112,7 @@ impl StreamNetwork {
 #[derive(Clone)]
 pub struct StreamHost {
     network: StreamNetwork,
-    env: Env,
+    pub(crate) env: Env,
     splits: Arc<Mutex<Rng>>,
     lookups: Arc<Mutex<Rng>>,
 }
@@ -152,7 +165,7 @@ impl StreamHost {
     }
 
     /// Fails if the boot has ended.
-    fn with<T>(&self, change: impl FnOnce(&mut Kernels) -> T) -> Result<T, StreamError> {
+    pub(crate) fn with<T>(&self, change: impl FnOnce(&mut Kernels) -> T) -> Result<T, StreamError> {
         let kernels = &mut *lock(&self.network.0);
         let runs = kernels.running.get(&self.env.id()).is_some_and(|it| it.boot == self.env.boot());
         runs.then(|| change(kernels)).ok_or(StreamError::Reset)
@@ -177,7 +190,9 @@ impl StreamHost {
         poll_fn(|context| {
             loop {
                 while let Poll::Ready(message) = self.env.poll_recv(context) {
-                    if let Some(segment) = Segment::decode(&message.body) {
+                    if let Some(datagram) = Datagram::decode(message.kind, &message.body) {
+                        self.receive_datagram(message.from, datagram);
+                    } else if let Some(segment) = Segment::decode(&message.body) {
                         _ = self.with(|it| it.arrive_or_break(segment, &mut resets));
                     }
                 }

@@ -1,8 +1,9 @@
-//! Byte streams between simulated nodes, as TCP provides them.
+//! TCP and UDP between simulated nodes.
 //!
-//! The bytes travel in one-way messages, so each fault of the network applies. A lost message is a
-//! delay, and a partition is silence until a timeout. The machine of a killed process closes its
-//! connections. After a power failure they stay half open, until a message reaches the next boot.
+//! The bytes of a stream travel in one-way messages, so each fault of the network applies. A lost
+//! message is a delay, and a partition is silence until a timeout. The machine of a killed process
+//! closes its connections. After a power failure they stay half open, until a message reaches the
+//! next boot.
 //!
 //! Acknowledgements are no messages: a sender knows at once what has arrived. That halves the
 //! events of a run. The streams know nothing of the programs that use them. `servers` has the load
@@ -12,6 +13,7 @@
 
 mod compat;
 mod connection;
+mod datagrams;
 mod host;
 mod network;
 mod segment;
@@ -23,6 +25,7 @@ mod timers;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::connection::StreamError;
+    pub use crate::datagrams::DatagramSocket;
     pub use crate::host::{ByteStream, StreamHost, StreamListener, StreamNetwork};
     pub use crate::network::{FaultChances, address_of};
     pub use crate::segment::{Ipv4Addr, Segment, SegmentContent, SocketAddrV4};

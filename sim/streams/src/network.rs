@@ -2,6 +2,7 @@
 
 use crate::compat::{ENDLESS_BACKOFF, PROBE_PERIOD};
 use crate::connection::{ConnectionEnd, StreamError, wake};
+use crate::datagrams::DatagramPort;
 use crate::segment::{EndId, Ipv4Addr, Segment, SegmentContent, SocketAddrV4};
 use crate::timers::{Backoff, TimerAction};
 use labrpc::{Boot, NodeId, Rng, Time};
@@ -31,12 +32,29 @@ pub struct FaultChances {
     pub failed_lookup: u32,
 }
 
-fn reaches(dialled: SocketAddrV4, listener: &SocketAddrV4) -> bool {
+pub(crate) fn reaches(dialled: SocketAddrV4, listener: &SocketAddrV4) -> bool {
     dialled == *listener || (listener.ip().is_unspecified() && dialled.port() == listener.port())
 }
 
 fn overlap(a: SocketAddrV4, b: SocketAddrV4) -> bool {
     reaches(a, &b) || reaches(b, &a)
+}
+
+/// Returns `at` if none of the ports has it. For port 0, it chooses a free ephemeral port, and
+/// begins its search after skipping some.
+pub(crate) fn free_port<T>(
+    at: SocketAddrV4,
+    skipped: usize,
+    ports: &BTreeMap<SocketAddrV4, T>,
+) -> Result<SocketAddrV4, StreamError> {
+    let is_free = |address: &SocketAddrV4| !ports.keys().any(|it| overlap(*it, *address));
+    let count = EPHEMERAL_PORTS.len();
+    let ephemeral = EPHEMERAL_PORTS.rev().cycle().skip(skipped % count).take(count);
+    let found = match at.port() {
+        0 => ephemeral.map(|port| SocketAddrV4::new(*at.ip(), port)).find(is_free),
+        _ => Some(at).filter(is_free),
+    };
+    found.ok_or(StreamError::AddressInUse)
 }
 
 #[derive(Default)]
@@ -56,6 +74,7 @@ pub(crate) struct LostPeer {
 pub(crate) struct Kernel {
     pub(crate) boot: Boot,
     pub(crate) ports: BTreeMap<SocketAddrV4, ListeningPort>,
+    pub(crate) datagram_ports: BTreeMap<SocketAddrV4, DatagramPort>,
     pub(crate) outbox: VecDeque<Segment>,
     pub(crate) task: Option<Waker>,
     /// With the time at which each end learns of it.
@@ -79,6 +98,8 @@ pub(crate) struct Kernels {
     pub(crate) chances: FaultChances,
     /// With the setting `address_changes`: the address of each node in its latest boot.
     pub(crate) addresses: Option<BTreeMap<NodeId, Ipv4Addr>>,
+    /// How many UDP sockets the run has opened.
+    pub(crate) datagram_sockets: usize,
     dialled: BTreeMap<NodeId, u32>,
 }
 
@@ -87,6 +108,7 @@ impl Kernels {
         let kernel = Kernel {
             boot,
             ports: BTreeMap::new(),
+            datagram_ports: BTreeMap::new(),
             outbox: VecDeque::new(),
             task: None,
             resets: Vec::new(),
@@ -104,6 +126,11 @@ impl Kernels {
     pub(crate) fn address(&self, node: NodeId) -> Ipv4Addr {
         let changed = self.addresses.as_ref().and_then(|it| it.get(&node));
         changed.copied().unwrap_or(address_of(node))
+    }
+
+    pub(crate) fn node_at(&self, ip: Ipv4Addr) -> Option<NodeId> {
+        let node = NodeId(ip.octets()[3].into());
+        ((1..64).contains(&node.0) && self.address(node) == ip).then_some(node)
     }
 
     /// Returns the other ends of the node's connections.
@@ -125,7 +152,7 @@ impl Kernels {
         }
     }
 
-    fn check_own_address(&self, node: NodeId, ip: Ipv4Addr) -> Result<(), StreamError> {
+    pub(crate) fn check_own_address(&self, node: NodeId, ip: Ipv4Addr) -> Result<(), StreamError> {
         let is_own = ip.is_unspecified() || ip.is_loopback() || ip == self.address(node);
         if is_own { Ok(()) } else { Err(StreamError::AddressNotAvailable) }
     }
@@ -138,21 +165,13 @@ impl Kernels {
 
     /// Returns the port. For port 0, that is a free one.
     pub(crate) fn listen(&mut self, node: NodeId, at: SocketAddrV4) -> Result<u16, StreamError> {
-        let ip = *at.ip();
-        self.check_own_address(node, ip)?;
+        self.check_own_address(node, *at.ip())?;
         let ports = &mut self.kernel(node).ports;
-        // Nodes that share `localhost` need different ones.
-        let mut free = EPHEMERAL_PORTS.rev().skip(100 * node.0 as usize);
-        let is_free =
-            |port: &u16| !ports.keys().any(|it| overlap(*it, SocketAddrV4::new(ip, *port)));
-        let port = match at.port() {
-            0 => free.find(is_free),
-            port => Some(port).filter(is_free),
-        };
-        let port = port.ok_or(StreamError::AddressInUse)?;
-        ports.insert(SocketAddrV4::new(ip, port), ListeningPort::default());
-        self.port_owners.as_mut().map(|it| it.insert(SocketAddrV4::new(ip, port), node));
-        Ok(port)
+        // Nodes that share `localhost` need different ports.
+        let address = free_port(at, 100 * node.0 as usize, ports)?;
+        ports.insert(address, ListeningPort::default());
+        self.port_owners.as_mut().map(|it| it.insert(address, node));
+        Ok(address.port())
     }
 
     pub(crate) fn connect(
@@ -168,14 +187,13 @@ impl Kernels {
         let ip = if to.ip().is_unspecified() { Ipv4Addr::LOCALHOST } else { *to.ip() };
         let to = SocketAddrV4::new(ip, to.port());
         let is_local = ip.is_loopback();
-        let peer = match u32::from(ip.octets()[3]) {
-            _ if is_local && self.kernel(node).ports.keys().any(|it| reaches(to, it)) => node,
-            _ if is_local => {
-                let mut owners = self.port_owners.iter().flatten();
-                owners.find(|(it, _)| reaches(to, it)).map_or(node, |it| *it.1)
-            }
-            number @ 1..64 if self.address(NodeId(number)) == ip => NodeId(number),
-            _ => return Err(StreamError::Unreachable),
+        let peer = if !is_local {
+            self.node_at(ip).ok_or(StreamError::Unreachable)?
+        } else if self.kernel(node).ports.keys().any(|it| reaches(to, it)) {
+            node
+        } else {
+            let mut owners = self.port_owners.iter().flatten();
+            owners.find(|(it, _)| reaches(to, it)).map_or(node, |it| *it.1)
         };
         if from.ip().is_loopback() && !is_local && peer != node {
             return Err(StreamError::Unreachable);

@@ -6,10 +6,12 @@ use labrpc::sim::{
 };
 use labrpc::{Env, NodeId, lock};
 use sim_streams::internal::{
-    ByteStream, FaultChances, KeepAlive, StreamError, StreamHost, StreamNetwork,
+    ByteStream, DatagramSocket, FaultChances, KeepAlive, StreamError, StreamHost, StreamNetwork,
 };
+use std::collections::BTreeSet;
 use std::future::poll_fn;
 use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 const SERVER: NodeId = NodeId(1);
@@ -47,6 +49,12 @@ async fn serve(env: Env, host: StreamHost) {
     let listen = |at: &str| host.listen(at.replace("10.0.0.1", &ip).parse().unwrap()).unwrap();
     let ports = [ECHO, DEAF, LOCAL].map(listen);
     let rude = listen(RUDE);
+    let echo = host.bind_datagrams("0.0.0.0:7".parse().unwrap(), None).unwrap();
+    env.spawn(async move {
+        while let Ok((source, payload)) = poll_fn(|context| echo.poll_receive(context)).await {
+            echo.send_to(source, &payload).unwrap();
+        }
+    });
     let own = env.clone();
     env.spawn(async move {
         let _stream = poll_fn(|context| rude.poll_accept(context)).await;
@@ -417,5 +425,81 @@ fn a_connection_can_start_from_any_free_address_of_its_node() {
         assert_eq!(from("10.0.0.2:5").err(), Some(StreamError::AddressInUse));
         assert_eq!(from("10.0.0.1:0").err(), Some(StreamError::AddressNotAvailable));
         assert_eq!(from("127.0.0.1:0").err(), Some(StreamError::Unreachable));
+    });
+}
+
+impl Dialler {
+    fn bind_datagrams(&self, peer: Option<&str>) -> DatagramSocket {
+        let peer = peer.map(|it| it.parse().unwrap());
+        self.host.bind_datagrams("0.0.0.0:0".parse().unwrap(), peer).unwrap()
+    }
+
+    /// Sends the numbers below `count`, waits, and returns all that has arrived.
+    async fn exchange(&self, socket: &DatagramSocket, to: &str, count: u16) -> Vec<Answer> {
+        for number in 0..count {
+            socket.send_to(to.parse().unwrap(), &number.to_be_bytes()).unwrap();
+        }
+        self.env.sleep(Duration::from_secs(2)).await;
+        let context = Context::from_waker(Waker::noop());
+        Vec::from_iter(std::iter::from_fn(|| match socket.poll_receive(&context) {
+            Poll::Ready(answer) => Some(answer.map(|(_, it)| u16::from_be_bytes([it[0], it[1]]))),
+            Poll::Pending => None,
+        }))
+    }
+}
+
+type Answer = Result<u16, StreamError>;
+
+#[test]
+fn datagrams_are_lost_duplicated_and_reordered_with_their_messages() {
+    as_client(0, |it| async move {
+        let socket = it.bind_datagrams(None);
+        it.env.sleep(Duration::from_secs(1)).await;
+        assert_eq!(it.exchange(&socket, ECHO, 100).await.len(), 100);
+        let delay = DurationRange::millis(1, 400);
+        let net = NetConditions { delay, drop: 100_000, duplicate: 100_000, ..Default::default() };
+        it.sim.execute(SimCommand::Net(net));
+        let answers = it.exchange(&socket, ECHO, 100).await;
+        let numbers = Vec::from_iter(answers.into_iter().map(Result::unwrap));
+        let distinct = BTreeSet::from_iter(&numbers).len();
+        assert!((50..100).contains(&distinct) && distinct < numbers.len(), "{numbers:?}");
+        assert!(!numbers.is_sorted());
+    });
+}
+
+#[test]
+fn only_a_connected_socket_learns_that_a_udp_port_is_closed() {
+    as_client(0, |it| async move {
+        let connected = it.bind_datagrams(Some(DEAF));
+        it.env.sleep(Duration::from_secs(1)).await;
+        assert_eq!(it.exchange(&connected, DEAF, 1).await, [Err(StreamError::Refused)]);
+        assert_eq!(it.exchange(&it.bind_datagrams(None), DEAF, 1).await, []);
+    });
+}
+
+#[test]
+fn a_udp_socket_for_an_outside_address_has_the_address_of_its_node() {
+    as_client(0, |it| async move {
+        let socket = it.bind_datagrams(Some("192.0.2.1:53"));
+        assert_eq!(socket.address().ip().to_string(), "10.0.0.2");
+        assert_eq!(it.exchange(&socket, "192.0.2.1:53", 1).await, []);
+    });
+}
+
+#[test]
+fn a_full_udp_buffer_drops_new_datagrams() {
+    as_client(0, |it| async move {
+        let socket = it.bind_datagrams(None);
+        let own = format!("127.0.0.1:{}", socket.address().port());
+        assert_eq!(it.exchange(&socket, &own, 1_000).await, Vec::from_iter((0..277).map(Ok)));
+    });
+}
+
+#[test]
+fn a_late_reply_does_not_reach_the_next_udp_socket() {
+    as_client(0, |it| async move {
+        it.env.sleep(Duration::from_secs(1)).await;
+        it.bind_datagrams(None).send_to(ECHO.parse().unwrap(), b"late").unwrap();
+        assert_eq!(it.exchange(&it.bind_datagrams(None), ECHO, 1).await, [Ok(0)]);
     });
 }

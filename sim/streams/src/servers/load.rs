@@ -154,9 +154,9 @@ impl RunChecker for NetworkWatcher {
             self.network.set_fault_chances(if is_loaded { self.chances } else { none });
         }
         if let Observed::Delivered { packet } = seen
-            && packet.kind.name() == "data"
             && packet.from.max(packet.to).0 <= self.servers
             && now >= self.load_time.start
+            && self.network.carries_data(packet)
         {
             lock(&self.loners).retain(|it| ![packet.from, packet.to].contains(it));
         }

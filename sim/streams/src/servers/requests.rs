@@ -1,13 +1,23 @@
 //! Words the segments of streams for traces. A reader wants requests and replies, so all other
 //! segments are details.
 
+use crate::datagrams::{DATAGRAM, Datagram, DatagramContent};
 use crate::segment::{Segment, SegmentContent};
+use labrpc::Kind;
 
 /// The start of the description of a segment that is no request or reply.
 const OPAQUE: &str = "stream of ";
+const OPAQUE_DATAGRAM: &str = " bytes for port ";
 const SHOWN_CHARS: usize = 100;
 
-pub fn describe(body: &[u8]) -> Option<String> {
+pub fn describe(kind: Kind, body: &[u8]) -> Option<String> {
+    if let Some(Datagram { from, to, content }) = Datagram::decode(kind, body) {
+        return Some(match content {
+            DatagramContent::Data(bytes) => text(&bytes)
+                .unwrap_or_else(|| format!("{}{OPAQUE_DATAGRAM}{}", bytes.len(), to.port())),
+            DatagramContent::PortUnreachable => format!("port {}", from.port()),
+        });
+    }
     Some(match Segment::decode(body)?.content {
         SegmentContent::Connect(_, to) => format!("port {}", to.port()),
         SegmentContent::Data(bytes) => {
@@ -22,6 +32,7 @@ pub fn describe(body: &[u8]) -> Option<String> {
 pub fn is_detail(message: &str) -> bool {
     match message.split_once(", ").unwrap_or_default() {
         ("data", content) => content.starts_with(OPAQUE),
+        (DATAGRAM, content) => content.contains(OPAQUE_DATAGRAM),
         (kind, _) => kind != "reset",
     }
 }

@@ -7,10 +7,11 @@ use super::runtime::{Patch, apply};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-const ADDED: [(&str, &str); 3] = [
+const ADDED: &[(&str, &str)] = &[
     ("syscall/shardlab.go", include_str!("../../posix/syscall.go.in")),
     ("internal/poll/shardlab.go", include_str!("../../posix/poll.go.in")),
     ("net/shardlab.go", include_str!("../../posix/net.go.in")),
+    ("net/shardlab_udp.go", include_str!("../../posix/udp.go.in")),
 ];
 
 const OPTIONS_SUCCEED: Patch =
@@ -97,7 +98,7 @@ pub(super) fn patched(root: &Path) -> Result<BTreeMap<PathBuf, String>, String> 
             *text = text.replace(anchor, replacement);
         }
     }
-    files.extend(ADDED.map(|(name, text)| (root.join("src").join(name), text.into())));
+    files.extend(ADDED.iter().map(|&(name, text)| (root.join("src").join(name), text.into())));
     let directory = root.join("src/syscall");
     let constants = constants_of_linux(&directory);
     let constants = constants.map_err(|why| format!("cannot read its `syscall`: {why}"))?;

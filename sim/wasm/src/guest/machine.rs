@@ -86,6 +86,11 @@ fn address(ip: u32, port: u32) -> SocketAddrV4 {
     SocketAddrV4::new(ip.into(), port as u16)
 }
 
+/// An address as the Go files read it: the IP address, and then the port, in 32 bits each.
+fn address_word(address: SocketAddrV4) -> u64 {
+    u64::from(address.ip().to_bits()) | u64::from(address.port()) << 32
+}
+
 pub(super) fn define_process(linker: &mut Linker<GuestHost>) -> Result<()> {
     linker.func_wrap(OWN, "process_id", |it: Caller<'_, GuestHost>| it.data().process_id())?;
     linker.func_wrap(OWN, "follows_linux", |it: Caller<'_, GuestHost>| {
@@ -111,6 +116,9 @@ pub(super) fn define_sockets(linker: &mut Linker<GuestHost>) -> Result<()> {
         socket(out: u32) {
             memory.put_size(out, host.sockets.add(Pollable::Unbound(Default::default()))?)
         }
+        datagram_socket(out: u32) {
+            memory.put_size(out, host.sockets.add(Pollable::UnboundDatagrams)?)
+        }
         listen(socket: u32, ip: u32, port: u32) {
             let network = host.machine()?.streams.clone();
             host.sockets.start(socket, &network, address(ip, port), None)
@@ -121,8 +129,14 @@ pub(super) fn define_sockets(linker: &mut Linker<GuestHost>) -> Result<()> {
             host.sockets.start(socket, &network, own, Some(address(ip, port)))
         }
         addresses(socket: u32, out: u32) {
-            let word = |it: SocketAddrV4| u64::from(it.ip().to_bits()) | u64::from(it.port()) << 32;
-            memory.put_words(out, host.sockets.addresses(socket)?.map(word))
+            memory.put_words(out, host.sockets.addresses(socket)?.map(address_word))
+        }
+        send_to(socket: u32, at: u32, len: u32, ip: u32, port: u32) {
+            host.sockets.send_to(socket, Some(address(ip, port)), memory.slice(at, len)?)
+        }
+        receive_from(socket: u32, at: u32, len: u32, out: u32) {
+            let (source, len) = host.sockets.receive_from(socket, memory.slice(at, len)?)?;
+            memory.put_words(out, [address_word(source), len as u64])
         }
         set_socket_option(socket: u32, level: u32, name: u32, value: u32) {
             let outcome = host.sockets.set_option(socket, (level, name), value);

@@ -2,7 +2,9 @@
 //! No call on them blocks.
 
 use super::memory::{Errno, WasiResult};
-use sim_streams::internal::{ByteStream, SocketAddrV4, StreamError, StreamHost, StreamListener};
+use sim_streams::internal::{
+    ByteStream, DatagramSocket, SocketAddrV4, StreamError, StreamHost, StreamListener,
+};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::ops::Range;
@@ -41,6 +43,8 @@ type SocketOptions = BTreeMap<(u32, u32), u32>;
 pub(super) enum Pollable {
     /// A socket that neither listens nor connects yet.
     Unbound(SocketOptions),
+    UnboundDatagrams,
+    Datagrams(DatagramSocket),
     Listener(StreamListener, SocketOptions),
     Stream(ByteStream),
     Sync(Pin<Box<dyn Future<Output = WasiResult> + Send>>),
@@ -60,6 +64,7 @@ impl From<StreamError> for Errno {
             StreamError::Unreachable => Errno::NetworkUnreachable,
             StreamError::AddressInUse => Errno::AddressInUse,
             StreamError::AddressNotAvailable => Errno::AddressNotAvailable,
+            StreamError::MessageTooLong => Errno::MessageTooLong,
         }
     }
 }
@@ -112,9 +117,17 @@ impl GuestSockets {
         }
     }
 
+    fn datagrams(&self, descriptor: u32) -> WasiResult<&DatagramSocket> {
+        match self.0.get(&descriptor) {
+            Some(Pollable::Datagrams(socket)) => Ok(socket),
+            _ => Err(Errno::BadDescriptor),
+        }
+    }
+
     pub(super) fn addresses(&self, socket: u32) -> WasiResult<[SocketAddrV4; 2]> {
         match self.0.get(&socket) {
             Some(Pollable::Listener(listener, _)) => Ok([listener.address(); 2]),
+            Some(Pollable::Datagrams(it)) => Ok([it.address(), it.peer().unwrap_or(it.address())]),
             _ => Ok(self.stream(socket)?.addresses()?),
         }
     }
@@ -127,12 +140,17 @@ impl GuestSockets {
         local: SocketAddrV4,
         remote: Option<SocketAddrV4>,
     ) -> WasiResult {
-        let Some(Pollable::Unbound(options)) = self.0.get(&socket) else {
-            return Err(Errno::BadDescriptor);
-        };
-        let started = match remote {
-            Some(remote) => with_options(network.connect_from(local, remote)?, options),
-            None => Pollable::Listener(network.listen(local)?, options.clone()),
+        let started = match (self.0.get(&socket), remote) {
+            (Some(Pollable::Unbound(options)), Some(remote)) => {
+                with_options(network.connect_from(local, remote)?, options)
+            }
+            (Some(Pollable::Unbound(options)), None) => {
+                Pollable::Listener(network.listen(local)?, options.clone())
+            }
+            (Some(Pollable::UnboundDatagrams), _) => {
+                Pollable::Datagrams(network.bind_datagrams(local, remote)?)
+            }
+            _ => return Err(Errno::BadDescriptor),
         };
         self.0.insert(socket, started);
         Ok(())
@@ -148,11 +166,41 @@ impl GuestSockets {
     }
 
     pub(super) fn read(&self, socket: u32, into: &mut [u8]) -> WasiResult<usize> {
+        if self.datagrams(socket).is_ok() {
+            return Ok(self.receive_from(socket, into)?.1.min(into.len()));
+        }
         self.stream(socket).and_then(|it| at_once(|context| it.poll_read(context, into)))
     }
 
     pub(super) fn write(&self, socket: u32, bytes: &[u8]) -> WasiResult<usize> {
+        if self.datagrams(socket).is_ok() {
+            return self.send_to(socket, None, bytes).map(|()| bytes.len());
+        }
         self.stream(socket).and_then(|it| at_once(|context| it.poll_write(context, bytes)))
+    }
+
+    /// Returns the source and the whole length of a datagram. What does not fit is discarded.
+    pub(super) fn receive_from(
+        &self,
+        socket: u32,
+        into: &mut [u8],
+    ) -> WasiResult<(SocketAddrV4, usize)> {
+        let socket = self.datagrams(socket)?;
+        let (source, payload) = at_once(|context| socket.poll_receive(context))?;
+        let len = payload.len().min(into.len());
+        into[..len].copy_from_slice(&payload[..len]);
+        Ok((source, payload.len()))
+    }
+
+    /// Without an address, the datagram goes to the socket's peer.
+    pub(super) fn send_to(
+        &self,
+        socket: u32,
+        to: Option<SocketAddrV4>,
+        bytes: &[u8],
+    ) -> WasiResult {
+        let socket = self.datagrams(socket)?;
+        Ok(socket.send_to(to.or(socket.peer()).ok_or(Errno::DestinationRequired)?, bytes)?)
     }
 
     pub(super) fn set_option(&mut self, socket: u32, option: (u32, u32), value: u32) -> WasiResult {
@@ -170,6 +218,9 @@ impl GuestSockets {
             Some(Pollable::Stream(stream)) => apply_option(stream, option, value),
             Some(Pollable::Unbound(options) | Pollable::Listener(_, options)) => {
                 options.insert(option, value);
+            }
+            Some(Pollable::UnboundDatagrams | Pollable::Datagrams(_)) => {
+                return Err(Errno::NoSuchOption);
             }
             _ => return Err(Errno::BadDescriptor),
         }
@@ -204,7 +255,9 @@ impl GuestSockets {
     ) -> Poll<WasiResult> {
         let entry = self.0.get_mut(&descriptor).ok_or(Errno::BadDescriptor)?;
         match entry {
-            Pollable::Unbound(_) => Poll::Ready(Err(Errno::Invalid)),
+            Pollable::Unbound(_) | Pollable::UnboundDatagrams => Poll::Ready(Err(Errno::Invalid)),
+            Pollable::Datagrams(it) if for_reading => it.poll_readable(context).map(Ok),
+            Pollable::Datagrams(_) => Poll::Ready(Ok(())),
             Pollable::Listener(listener, _) => listener.poll_ready(context).map(Ok),
             Pollable::Stream(it) if for_reading => it.poll_readable(context)?.map(|_| Ok(())),
             Pollable::Stream(it) => it.poll_writable(context)?.map(|_| Ok(())),

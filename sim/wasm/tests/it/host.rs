@@ -207,7 +207,7 @@ fn the_sockets_of_a_server_have_names_deadlines_and_errors() {
         "connect: connection refused",
         "i/o timeout",
         "lookup nowhere: no such host",
-        "shardlab simulates only TCP",
+        "connect: network is unreachable",
         "lookup n2: server misbehaving true",
     ];
     expect("server-sockets", vec![], &lines);

@@ -18,7 +18,7 @@ import (
 func conformance() {
 	groups := []func(){
 		probeFiles, probePaths, probeSpace, probeLocksAndMappings, probeProcess,
-		probeStreams, probeDialing, probeOptions, probeNames,
+		probeStreams, probeDialing, probeDatagrams, probeOptions, probeNames,
 	}
 	for _, group := range groups {
 		group()

@@ -98,7 +98,57 @@ func probeDialing() {
 		keep(net.Listen("unix", "sock"))
 		return errorOf(os.Stat("sock"))
 	})
-	try("udp", func() any { return cause(net.ListenPacket("udp", anyPort)) })
+}
+
+func bindUDP() *net.UDPConn { return keep(net.ListenPacket("udp", anyPort)).(*net.UDPConn) }
+
+func dialUDP(to net.Addr) *net.UDPConn { return keep(net.Dial("udp", to.String())).(*net.UDPConn) }
+
+func tryDatagrams(name string, probe func(client, server *net.UDPConn) any) {
+	try(name, func() any {
+		server := bindUDP()
+		return probe(dialUDP(server.LocalAddr()), server)
+	})
+}
+
+func probeDatagrams() {
+	buffer := make([]byte, 9)
+	tryDatagrams("udp", func(client, server *net.UDPConn) any {
+		check(write(client))
+		n, source, err := server.ReadFrom(buffer)
+		must(server.WriteTo([]byte("reply"), source))
+		isClient := source.String() == client.LocalAddr().String()
+		return all(n, err, isClient, string(buffer[:must(client.Read(buffer))]), server.RemoteAddr())
+	})
+	tryDatagrams("udp-boundaries", func(client, server *net.UDPConn) any {
+		for _, payload := range []string{"too long for the buffer", "", "x"} {
+			must(client.Write([]byte(payload)))
+		}
+		n, _, flags, _, err := server.ReadMsgUDP(buffer, nil)
+		return all(n, flags&syscall.MSG_TRUNC, err, must(server.Read(buffer)), must(server.Read(buffer)))
+	})
+	tryDatagrams("udp-largest", func(client, _ *net.UDPConn) any {
+		return all(cause(client.Write(make([]byte, 65_507))), cause(client.Write(make([]byte, 65_508))))
+	})
+	tryDatagrams("udp-refused", func(client, server *net.UDPConn) any {
+		return all(server.Close(), write(client), read(client), write(client))
+	})
+	tryDatagrams("udp-stranger", func(client, server *net.UDPConn) any {
+		must(bindUDP().WriteTo([]byte("stranger"), client.LocalAddr()))
+		_, _, err := server.WriteMsgUDP([]byte("peer"), nil, client.LocalAddr().(*net.UDPAddr))
+		return all(err, string(buffer[:must(client.Read(buffer))]))
+	})
+	tryDatagrams("udp-wrong-destination", func(client, server *net.UDPConn) any {
+		return all(write(server), cause(client.WriteTo(buffer, server.LocalAddr())))
+	})
+	tryDatagrams("udp-deadline", func(_, server *net.UDPConn) any {
+		check(server.SetReadDeadline(time.Now().Add(time.Millisecond)))
+		_, _, err := server.ReadFrom(buffer)
+		return cause(nil, err)
+	})
+	try("udp-address-in-use", func() any {
+		return cause(net.ListenPacket("udp", bindUDP().LocalAddr().String()))
+	})
 }
 
 func setOption(socket syscall.RawConn, name, value int) (err error) {

@@ -118,7 +118,7 @@ func sockets() {
 	stream.(*net.TCPConn).CloseWrite()
 	reply, _ := io.ReadAll(stream)
 	fmt.Println(string(reply))
-	for _, target := range [][2]string{{"tcp", "localhost:81"}, {"tcp", "10.0.0.9:80"}, {"tcp", "nowhere:80"}, {"udp", "n1:53"}} {
+	for _, target := range [][2]string{{"tcp", "localhost:81"}, {"tcp", "10.0.0.9:80"}, {"tcp", "nowhere:80"}, {"udp", "224.0.0.251:5353"}} {
 		_, err := net.DialTimeout(target[0], target[1], time.Second)
 		fmt.Println(errors.Unwrap(err))
 	}
