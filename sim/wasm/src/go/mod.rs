@@ -1,6 +1,7 @@
 //! Builds a Go program for WASI with the user's Go, and writes nothing to its directory.
 
 mod any_program;
+mod linux_api;
 mod memo;
 mod ports;
 mod posix;

@@ -3,8 +3,10 @@
 //! The user's packages, and any other that does not compile, get the files that they have for
 //! Linux. This needs no knowledge of any library, except for `golang.org/x/sys/unix`.
 
+use super::linux_api::identifier;
+use super::posix::{self, PatchedLibrary};
 use super::toolchain::{ReplacedTexts, Toolchain};
-use super::{GoBuild, posix, succeeded};
+use super::{GoBuild, succeeded};
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -46,11 +48,19 @@ struct GoError {
 
 type GoPackages = BTreeMap<String, GoPackage>;
 
+struct PortedBuild {
+    build: GoBuild,
+    /// The packages that have their files for Linux.
+    ported: BTreeSet<String>,
+}
+
 /// What `go build` would compile for Linux.
 struct LinuxBuild {
     packages: GoPackages,
     replaced: ReplacedTexts,
     toolchain: Toolchain,
+    /// The functions of `syscall` that exist mainly so that programs compile.
+    added_functions: BTreeSet<String>,
 }
 
 impl LinuxBuild {
@@ -72,6 +82,24 @@ impl LinuxBuild {
         }));
         !headers.is_empty()
             && !headers.iter().any(|it| it.contains("wasip1") || it.contains("wasm"))
+    }
+
+    /// Whether the files and imports that a package has only on Linux use such a function.
+    fn uses_added_function(&self, name: &str, wasi: &GoPackages) -> bool {
+        let Some(linux) = self.packages.get(name) else { return false };
+        if linux.standard || name.ends_with(UNIX) {
+            return false;
+        }
+        let shared = wasi.get(name).map_or(&[][..], |it| &it.go_files);
+        let calls = |file: &String| {
+            let text = self.read(&linux.dir.join(file)).unwrap_or_default();
+            let code = text.lines().flat_map(|line| line.split("//").next());
+            let mut uses = code.flat_map(|line| line.split("syscall.").skip(1));
+            uses.any(|it| self.added_functions.contains(identifier(it)))
+        };
+        let mut own_imports = linux.imports.iter().filter(|it| !wasi.contains_key(*it));
+        linux.go_files.iter().filter(|it| !shared.contains(it)).any(calls)
+            || own_imports.any(|it| self.uses_added_function(it, wasi))
     }
 }
 
@@ -105,20 +133,25 @@ impl GoBuild {
         unpatched: fn(GoBuild, String) -> Result<GoBuild, String>,
     ) -> Result<GoBuild, String> {
         let (native, toolchain) = (self.clone(), self.patchable_toolchain()?);
-        match posix::patched(&toolchain.goroot) {
-            Ok(files) => self.overlay.extend(files.into_iter().map(|it| (it.0, Some(it.1)))),
+        let PatchedLibrary { files, added_functions } = match posix::patched(&toolchain.goroot) {
+            Ok(library) => library,
             Err(why) => return unpatched(self, why),
-        }
+        };
+        self.overlay.extend(files.into_iter().map(|it| (it.0, Some(it.1))));
         let packages = native.linux_packages(&toolchain.tags_with("purego,noasm"), "0")?;
-        let linux =
-            LinuxBuild { packages, replaced: native.replaced_texts(&toolchain)?, toolchain };
-        let own = self.packages(&[], &[])?.into_values().filter(|it| linux.is_needed_by(it));
-        let own = BTreeSet::from_iter(own.map(|it| it.import_path));
+        let replaced = native.replaced_texts(&toolchain)?;
+        let linux = LinuxBuild { packages, replaced, toolchain, added_functions };
+        let wasi = self.packages(&[], &[])?;
+        let own = wasi.values().filter(|it| linux.is_needed_by(it));
+        // Portable files that work are better than files for Linux whose calls would fail.
+        let (mut portable, own): (BTreeSet<_>, BTreeSet<_>) = own
+            .map(|it| it.import_path.clone())
+            .partition(|it| linux.uses_added_function(it, &wasi));
         let mut faithful = own.clone();
         let mut best = loop {
             match self.port_all(faithful.clone(), &linux)? {
                 (build, None) => break build,
-                (build, Some(failed)) if faithful.is_empty() => {
+                (PortedBuild { build, .. }, Some(failed)) if faithful.is_empty() => {
                     return native
                         .obstacle(&failed)?
                         .map_or_else(|| build.run().map(|_| build), Err);
@@ -132,13 +165,15 @@ impl GoBuild {
             let more = &faithful | &BTreeSet::from([name.clone()]);
             match self.port_all(more.clone(), &linux)? {
                 (build, None) => (best, faithful) = (build, more),
-                _ => userio::errln!(
-                    "warning: `{name}` runs without its files for Linux, which need more than \
-                     WASI has"
-                ),
+                _ => _ = portable.insert(name),
             }
         }
-        Ok(best)
+        for name in portable.difference(&best.ported) {
+            userio::errln!(
+                "warning: `{name}` runs without its files for Linux, which need more than WASI has"
+            );
+        }
+        Ok(best.build)
     }
 
     /// Ports these packages, and then those that fail. Also returns a package that fails even so.
@@ -146,7 +181,7 @@ impl GoBuild {
         &self,
         mut next: BTreeSet<String>,
         linux: &LinuxBuild,
-    ) -> Result<(GoBuild, Option<GoPackage>), String> {
+    ) -> Result<(PortedBuild, Option<GoPackage>), String> {
         let (mut build, mut ported) = (self.clone(), BTreeSet::new());
         loop {
             next.iter().try_for_each(|name| build.port(&linux.packages[name], linux))?;
@@ -155,7 +190,10 @@ impl GoBuild {
             let failed = Vec::from_iter(wasi.values().filter(|it| it.error.is_some()));
             next = next_ports(&failed, &wasi, &linux.packages, &ported);
             if next.is_empty() {
-                return Ok((build, wasi.into_values().find(|it| it.error.is_some())));
+                return Ok((
+                    PortedBuild { build, ported },
+                    wasi.into_values().find(|it| it.error.is_some()),
+                ));
             }
         }
     }
@@ -312,12 +350,9 @@ fn without_constraints(text: &str) -> String {
     Vec::from_iter(lines).join("\n")
 }
 
-/// Gives the errors and signals the numbers of WASI, and makes room for [`UNIX_ADDITIONS`].
+/// Gives the errors and signals the numbers of WASI, and drops what [`UNIX_ADDITIONS`] has.
 fn portable_unix(text: &str) -> String {
-    let is_replaced = |name: &str| {
-        let name = name.strip_prefix("Raw").unwrap_or(name);
-        UNIX_ADDITIONS.contains(&format!("func {name}("))
-    };
+    let is_replaced = |name: &str| UNIX_ADDITIONS.contains(&format!("func {name}("));
     let edited = |line: &str| {
         if let Some((name, rest)) = line.strip_prefix("func ").and_then(|it| it.split_once('('))
             && !name.is_empty()

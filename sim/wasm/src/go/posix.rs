@@ -3,12 +3,15 @@
 //! The files in `posix` take the place of some functions. The originals get other names, by
 //! anchors, so no copy of a version of Go is kept here.
 
+use super::linux_api::{LinuxApi, with_reports};
 use super::runtime::{Patch, apply};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 const ADDED: &[(&str, &str)] = &[
     ("syscall/shardlab.go", include_str!("../../posix/syscall.go.in")),
+    ("syscall/shardlab_calls.go", include_str!("../../posix/calls.go.in")),
+    ("os/shardlab.go", include_str!("../../posix/os.go.in")),
     ("internal/poll/shardlab.go", include_str!("../../posix/poll.go.in")),
     ("net/shardlab.go", include_str!("../../posix/net.go.in")),
     ("net/shardlab_udp.go", include_str!("../../posix/udp.go.in")),
@@ -26,12 +29,14 @@ const PATCHES: &[(&str, &[Patch])] = &[
         "syscall/syscall_wasip1.go",
         &[
             ("type Signal uint8", "type Signal int"),
-            ("SysProcAttr struct {", "SysProcAttr struct { Setpgid, Setsid bool; Pdeathsig Signal"),
-            ("Rusage struct {", "Rusage struct { Maxrss int64"),
+            ("type SysProcAttr struct", "type _ struct"),
+            ("type Rusage struct", "type _ struct"),
             ("func Getpid(", "func _("),
             ("func Getrlimit(", "func _("),
             ("func Syscall(", "func _("),
             ("func Syscall6(", "func _("),
+            ("func RawSyscall(", "func _("),
+            ("func RawSyscall6(", "func _("),
             ("func Sysctl(", "func wasiSysctl("),
         ],
     ),
@@ -47,7 +52,18 @@ const PATCHES: &[(&str, &[Patch])] = &[
             ("\"Network ", "\"network "),
         ],
     ),
-    ("syscall/fs_wasip1.go", &[("func Fsync(", "func wasiFsync(")]),
+    (
+        "syscall/fs_wasip1.go",
+        &[
+            ("func Fsync(", "func wasiFsync("),
+            // The host fills in the start of `Stat_t`, and `completeStatus` the rest.
+            ("\tSize     uint64", "\tSize int64"),
+            ("\tMode int\n", "\tMode uint32; Atim, Mtim, Ctim Timespec\n"),
+            ("\tGid uint32\n", "\tGid uint32; Rdev uint64; Blksize, Blocks int64\n"),
+            ("\tsetDefaultMode(st)", "\tsetDefaultMode(st); completeStatus(st)"),
+        ],
+    ),
+    ("syscall/net_fake.go syscall/net_wasip1.go", &[]),
     ("syscall/net_wasip1.go", &[("func SetsockoptInt(", "func _(")]),
     ("net/net_fake.go", &[("func socket(", "func wasiSocket(")]),
     ("net/fd_fake.go net/fd_wasip1.go", &[("netFD) accept(", "netFD) wasiAccept(")]),
@@ -62,6 +78,7 @@ const PATCHES: &[(&str, &[Patch])] = &[
     ),
     ("net/tcpsockopt_stub.go", &[OPTIONS_SUCCEED, OWN_KEEP_ALIVE]),
     ("os/file_open_wasip1.go", &[]),
+    ("os/executable.go", &[("return executable()", "return shardlabExecutable()")]),
 ];
 
 /// These apply to any of the files above that has the anchor, which not every version of Go does.
@@ -87,60 +104,33 @@ const OPTIONAL_PATCHES: &[Patch] = &[
     ("ProcExit(128 +", "if signum == 0 { return nil }; ProcExit(128 +"),
 ];
 
-/// The new content of files in `src` of this root of Go.
+/// Go's library as a program for Linux needs it.
+pub(super) struct PatchedLibrary {
+    /// The new content of files in `src`.
+    pub(super) files: BTreeMap<PathBuf, String>,
+    /// The functions of `syscall` that exist mainly so that programs compile.
+    pub(super) added_functions: BTreeSet<String>,
+}
+
+/// Patches the library in this root of Go.
 ///
 /// # Errors
 /// Which file does not fit.
-pub(super) fn patched(root: &Path) -> Result<BTreeMap<PathBuf, String>, String> {
+pub(super) fn patched(root: &Path) -> Result<PatchedLibrary, String> {
+    let directory = root.join("src/syscall");
     let mut files = apply(root, PATCHES.iter().copied())?;
-    for text in files.values_mut() {
+    for (path, text) in &mut files {
         for (anchor, replacement) in OPTIONAL_PATCHES {
             *text = text.replace(anchor, replacement);
         }
-    }
-    files.extend(ADDED.iter().map(|&(name, text)| (root.join("src").join(name), text.into())));
-    let directory = root.join("src/syscall");
-    let constants = constants_of_linux(&directory);
-    let constants = constants.map_err(|why| format!("cannot read its `syscall`: {why}"))?;
-    files.insert(directory.join("shardlab_constants.go"), constants);
-    Ok(files)
-}
-
-/// The constants that the package `syscall` has for Linux, but not for WASI, and its error texts.
-fn constants_of_linux(directory: &Path) -> std::io::Result<String> {
-    let read = |name: &str| std::fs::read_to_string(directory.join(name));
-    let own =
-        ["syscall_wasip1.go", "tables_wasip1.go", "fs_wasip1.go", "net_wasip1.go", "net_fake.go"];
-    let own = String::from_iter(own.into_iter().flat_map(read)) + ADDED[0].1;
-    let first_words = own.lines().flat_map(|it| it.split_whitespace().find(|it| *it != "const"));
-    let known = BTreeSet::from_iter(first_words);
-    let mut text = "package syscall\n\n".to_owned();
-    let errors = read("zerrors_linux_amd64.go")?;
-    for line in (errors.clone() + &read("zsysnum_linux_amd64.go")?).lines() {
-        if let [name, "=", value] = Vec::from_iter(line.split_whitespace())[..]
-            && !known.contains(name)
-        {
-            // WASI has given the numbers of errors and signals other meanings.
-            let shift = if value.ends_with(')') { " + 128" } else { "" };
-            text += &format!("const {name} = {value}{shift}\n");
+        if path.starts_with(&directory) {
+            *text = with_reports(text);
         }
     }
-    Ok(text + &error_texts(&errors))
-}
-
-/// Generates the function `linuxErrorText` from Go's error numbers and texts for Linux.
-fn error_texts(source: &str) -> String {
-    let case = |line: &str| -> Option<String> {
-        let (name, number) = line.split_once("= Errno(0x")?;
-        let number = u32::from_str_radix(number.strip_suffix(')')?, 16).ok()?;
-        let (_, table) = source.split_once("var errors =")?;
-        let (_, entry) = table.split_once(&format!("\t{number}:"))?;
-        let text = entry.split('"').nth(1)?;
-        Some(format!("case e == {}: return \"{text}\"\n", name.trim()))
-    };
-    let cases = String::from_iter(source.lines().filter_map(case));
-    format!(
-        "func linuxErrorText(e Errno) string {{\n\
-         switch {{\ncase !ShardlabFollowsLinux:\n{cases}}}\nreturn \"\"\n}}\n"
-    )
+    files.extend(ADDED.iter().map(|&(name, text)| (root.join("src").join(name), text.into())));
+    let present = files.iter().filter(|(path, _)| path.starts_with(&directory));
+    let api = LinuxApi::read(&directory, &String::from_iter(present.map(|it| &**it.1)));
+    let api = api.map_err(|why| format!("cannot read its `syscall`: {why}"))?;
+    files.insert(directory.join("shardlab_generated.go"), api.source);
+    Ok(PatchedLibrary { files, added_functions: api.functions })
 }

@@ -36,8 +36,10 @@ fn linker(module: &Module) -> Result<Linker<GuestHost>> {
     linker.allow_shadowing(true);
     for import in module.imports().filter(|it| it.module() == WASI) {
         if let ExternType::Func(signature) = import.ty() {
-            linker.func_new(WASI, import.name(), signature, |mut caller, _, results| {
-                results.fill(Val::from(finish(&mut caller, 0, Err(Errno::NotImplemented.into()))?));
+            let what = format!("the WASI call {}", import.name());
+            linker.func_new(WASI, import.name(), signature, move |mut caller, _, results| {
+                let errno = GuestHost::refuse(caller.data_mut(), &what);
+                results.fill(Val::from(finish(&mut caller, 0, Err(errno.into()))?));
                 Ok(())
             })?;
         }
@@ -132,7 +134,7 @@ fn process(linker: &mut Linker<GuestHost>) -> Result<()> {
     let read_clock = |mut caller: Caller<'_, GuestHost>, clock: u32, _: u64, out: u32| {
         let (mut memory, host) = parts(&mut caller);
         let outcome = match clock >= FIRST_CPU_CLOCK && host.follows_linux() {
-            true => Err(Errno::NotImplemented),
+            true => Err(host.refuse("CPU clocks")),
             false => memory.put_words(out, [host.clock.read(clock)]),
         };
         finish(&mut caller, 0, outcome.map_err(CallFailure::Errno))

@@ -36,6 +36,9 @@ const REPORTS_OF_LOOP: u32 = 128;
 /// From then on, a report this soon after the last one belongs to that loop.
 const TURN_OF_LOOP: Duration = Duration::from_millis(20);
 
+/// The trace names at most this many calls that are not simulated.
+const MAX_REFUSALS: usize = 100;
+
 pub(super) struct LockVisits {
     last_report: Time,
     reports: u32,
@@ -61,6 +64,15 @@ impl GuestHost {
     pub(super) fn follows_linux(&self) -> bool {
         self.files.disk.has_directories()
             || self.machine.as_ref().is_some_and(|it| it.streams.follows_linux())
+    }
+
+    /// Says in the trace that something is not simulated, once for each start of the program.
+    pub(super) fn refuse(&mut self, what: &str) -> Errno {
+        let is_reported = self.follows_linux() && self.unsupported.len() < MAX_REFUSALS;
+        if is_reported && self.unsupported.insert(what.into()) {
+            labrpc::sim::print(format_args!("shardlab does not simulate {what}\n"));
+        }
+        Errno::NotImplemented
     }
 
     /// No two processes of a run have the same id.
@@ -99,6 +111,11 @@ pub(super) fn define_process(linker: &mut Linker<GuestHost>) -> Result<()> {
     linker.func_wrap(OWN, "is_spinning", |mut it: Caller<'_, GuestHost>, site: u32| {
         u32::from(it.data_mut().is_spinning(site))
     })?;
+    define! { linker, OWN, host, memory;
+        unsupported(at: u32, len: u32) {
+            Err(host.refuse(&String::from_utf8_lossy(memory.slice(at, len.min(100))?)))
+        }
+    }
     Ok(())
 }
 
@@ -140,6 +157,9 @@ pub(super) fn define_sockets(linker: &mut Linker<GuestHost>) -> Result<()> {
         }
         set_socket_option(socket: u32, level: u32, name: u32, value: u32) {
             let outcome = host.sockets.set_option(socket, (level, name), value);
+            if outcome == Err(Errno::NoSuchOption) {
+                host.refuse(&format!("socket option {name} at level {level}"));
+            }
             if host.follows_linux() { outcome } else { Ok(()) }
         }
         outcome(pending: u32) { host.sockets.outcome(pending).await }

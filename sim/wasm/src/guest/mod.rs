@@ -23,7 +23,7 @@ pub use probes::{DATA_RACE, GuestProbes};
 use bytes::Bytes;
 use failure::{GuestStop, LastWords};
 use labrpc::{Env, Rng};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use wasmtime::{InstancePre, Memory, Store};
 
@@ -73,6 +73,8 @@ pub struct GuestHost {
     sockets: sockets::GuestSockets,
     machine: Option<GuestMachine>,
     lock_visits: BTreeMap<u32, machine::LockVisits>,
+    /// What the guest has asked for, although it is not simulated.
+    unsupported: BTreeSet<String>,
 }
 
 /// How a guest has ended.
@@ -108,6 +110,7 @@ pub async fn run(
         sockets: sockets::GuestSockets::default(),
         machine,
         lock_visits: BTreeMap::new(),
+        unsupported: BTreeSet::new(),
         env: env.clone(),
     };
     let mut store = Store::new(linked.module().engine(), host);

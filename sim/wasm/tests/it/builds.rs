@@ -127,14 +127,44 @@ fn a_package_keeps_its_files_for_linux_although_another_one_cannot() {
         &[
             ("go.mod", "module node\n"),
             ("main.go", main),
-            ("sync_linux.go", "package main\nconst word = \"the real sync\""),
+            ("sync_linux.go", "package main\nconst word = \"the real sync\" // not syscall.Sync"),
             ("stub.go", "//go:build !linux\n\npackage main\nconst word = \"only a stub\""),
             ("poll/all.go", "package poll"),
+            (
+                "poll/other.go",
+                "//go:build !linux\n\npackage poll\nfunc init() { println(\"it selects\") }",
+            ),
             ("poll/poll_linux.go", "package poll\nimport _ \"node/epoll\""),
             ("epoll/all.go", "package epoll\nimport \"syscall\"\nvar _ = syscall.EpollCreate"),
         ],
     );
-    assert!(built(root.path(), &[]).unwrap().contains("the real sync"));
+    let module = built(root.path(), &[]).unwrap();
+    assert!(module.contains("the real sync") && module.contains("it selects"));
+}
+
+#[test]
+fn each_name_that_syscall_exports_on_linux_compiles() {
+    let Some(root) = directory() else { return };
+    let mut go = Command::new("go");
+    go.args(["doc", "-all", "syscall"]).envs([("GOOS", "linux"), ("GOARCH", "amd64")]);
+    let manual = String::from_utf8(go.current_dir(root.path()).output().unwrap().stdout).unwrap();
+    let uses = Vec::from_iter(manual.lines().filter_map(|line| {
+        match Vec::from_iter(line.split([' ', '\t', '(']).filter(|it| !it.is_empty()))[..] {
+            ["type", name, ..] if line.starts_with("type ") => {
+                Some(format!("var _ syscall.{name}"))
+            }
+            ["func" | "var" | "const", name, ..] | [name, "=", _, ..]
+                if name.starts_with(char::is_uppercase) && !line.starts_with(' ') =>
+            {
+                Some(format!("var _ = syscall.{name}"))
+            }
+            _ => None,
+        }
+    }));
+    assert!(uses.len() > 1_500, "{manual}");
+    let main = format!("package main\nimport \"syscall\"\nfunc main() {{}}\n{}", uses.join("\n"));
+    write(root.path(), &[("go.mod", "module node\n\ngo 1.21\n"), ("main.go", &main)]);
+    built(root.path(), &[]).unwrap();
 }
 
 #[test]
@@ -159,8 +189,8 @@ fn what_cannot_build_gets_one_line_with_its_true_cause() {
     for (source, why) in [
         ("import \"C\"\nfunc work() {}", "`node` needs cgo, which WASI lacks; leave it out"),
         (
-            "import \"syscall\"\nfunc work() { syscall.EpollCreate(1) }",
-            "but not for WASI (undefined: syscall.Epoll",
+            "import \"syscall\"\nfunc work() { _ = syscall.Dirent{}.Reclen }",
+            "but not for WASI (syscall.Dirent{}.Reclen undefined",
         ),
         ("func work() { misspelt() }", "work.go:2:15: undefined: misspelt"),
     ] {

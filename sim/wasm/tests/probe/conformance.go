@@ -9,15 +9,17 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"runtime"
 	"strings"
 	"syscall"
 	"time"
+	"unsafe"
 )
 
 func conformance() {
 	groups := []func(){
-		probeFiles, probePaths, probeSpace, probeLocksAndMappings, probeProcess,
+		probeFiles, probePaths, probeSpace, probeLocksAndMappings, probeProcess, probeNumbers,
 		probeStreams, probeDialing, probeDatagrams, probeOptions, probeNames,
 	}
 	for _, group := range groups {
@@ -90,6 +92,11 @@ func probeFiles() {
 	})
 	try("chmod", func() any { return all(os.Chmod("f", 0o640), must(os.Stat("f")).Mode()) })
 	try("modification-time", func() any { return must(os.Stat("f")).ModTime().Year() > 2000 })
+	try("stat-fields", func() any {
+		status := must(os.Stat("f")).Sys().(*syscall.Stat_t)
+		return all(status.Mode, status.Size, status.Blksize > 0, int(status.Uid) == os.Getuid())
+	})
+	try("access", func() any { return all(syscall.Access("f", 4), syscall.Access("g", 0)) })
 	try("chtimes", func() any { return os.Chtimes("f", time.Now(), time.Now()) })
 	try("links", func() any { return all(os.Link("f", "g"), os.Symlink("f", "h")) })
 }
@@ -171,6 +178,47 @@ func probeProcess() {
 	try("rusage", func() any { return syscall.Getrusage(syscall.RUSAGE_SELF, new(syscall.Rusage)) })
 	try("umask", func() any { return syscall.Umask(syscall.Umask(0o027)) })
 	try("pipe", func() any { return syscall.Pipe(make([]int, 2)) })
+	try("executable", func() any { return filepath.IsAbs(must(os.Executable())) })
+	try("executable-file", func() any { return errorOf(os.Stat(must(os.Executable()))) })
 	try("dev-null", func() any { return content(os.DevNull) })
 	try("proc", func() any { return errorOf(os.Stat("/proc/self")) })
+}
+
+func text(path string) unsafe.Pointer { return unsafe.Pointer(must(syscall.BytePtrFromString(path))) }
+
+// These probes make system calls by number, as golang.org/x/sys/unix does.
+func probeNumbers() {
+	workingDirectory := -100
+	here := uintptr(workingDirectory)
+	try("open-by-number", func() any {
+		const flags = syscall.O_WRONLY | syscall.O_APPEND
+		file, _, opened := syscall.Syscall(syscall.SYS_OPENAT, here, uintptr(text("f")), flags)
+		count, _, written := syscall.Syscall(syscall.SYS_WRITE, file, uintptr(text("!")), 1)
+		_, _, closed := syscall.Syscall(syscall.SYS_CLOSE, file, 0, 0)
+		return all(opened, count, written, closed, content("f"))
+	})
+	try("error-by-number", func() any {
+		return all(syscall.Syscall(syscall.SYS_OPENAT, here, uintptr(text("g")), 0))
+	})
+	try("stat-by-number", func() any {
+		var status [18]uint64
+		_, _, errno := syscall.Syscall6(
+			syscall.SYS_NEWFSTATAT, here, uintptr(text("f")), uintptr(unsafe.Pointer(&status)), 0, 0, 0)
+		links, mode, size := status[2], uint32(status[3]), status[6]
+		return all(errno, links, mode, size)
+	})
+	try("rename-by-number", func() any {
+		return all(syscall.Mkdirat(workingDirectory, "g", 0o700),
+			syscall.Renameat(workingDirectory, "f", workingDirectory, "g/h"), content("g/h"))
+	})
+	try("relative-to-descriptor", func() any { return syscall.Mkdirat(fd(keep(os.Open("d"))), "g", 0o700) })
+	try("uname", func() any {
+		var names syscall.Utsname
+		return all(syscall.Uname(&names), names.Sysname[:6])
+	})
+	try("sysinfo", func() any {
+		var info syscall.Sysinfo_t
+		return all(syscall.Sysinfo(&info), info.Totalram*uint64(info.Unit) >= 1<<30)
+	})
+	try("epoll", func() any { return errorOf(syscall.EpollCreate(1)) })
 }
