@@ -49,6 +49,8 @@ fn execute_for(
     matches: &ArgMatches,
 ) -> Option<Result<Option<ExitCode>, String>> {
     use go_servers::internal::SelectedServer;
-    let selected = path.map(|it| SelectedServer::open(it)).or_else(SelectedServer::of_worker)?;
+    let is_listing = matches.subcommand_name() == Some("list");
+    let open = if is_listing { SelectedServer::for_listing } else { SelectedServer::open };
+    let selected = path.map(|it| open(it)).or_else(SelectedServer::of_worker)?;
     Some(selected.map(|it| sim::cli::execute(&it.suites, matches)))
 }

@@ -183,3 +183,82 @@ fn each_kind_of_operation_is_checked() {
     edit(home, "shardlab.toml", "55s", "60s");
     lab(home, &format!("{run} --trace"), 0, &["no write succeeded"]);
 }
+
+/// Answers each datagram with its own name.
+const UDP_SERVER: &str = r#"package main
+import ("net"; "time")
+func main() {
+    println("ROLE starts in second", time.Now().Second())
+    socket, _ := net.ListenPacket("udp", ":7")
+    for {
+        _, source, _ := socket.ReadFrom(nil)
+        socket.WriteTo([]byte("ROLE"), source)
+    }
+}
+"#;
+
+const CLIENT_WITH_SETUP: &str = r#"package client
+import ("context"; "net"; "time")
+type Client struct{ fail func(check, detail string) }
+var isPrepared bool
+func Connect(_ []string, fail func(check, detail string)) (Client, error) {
+    return Client{fail}, nil
+}
+func ask(host string) (string, error) {
+    socket, _ := net.Dial("udp", host + ":7")
+    defer socket.Close()
+    socket.SetDeadline(time.Now().Add(100 * time.Millisecond))
+    socket.Write(nil)
+    reply := make([]byte, 9)
+    n, err := socket.Read(reply)
+    return string(reply[:n]), err
+}
+func (Client) Prepare(context.Context, string, string) (string, error) {
+    role, err := ask("s2")
+    isPrepared = role == "proxy"
+    return role, err
+}
+func (c Client) Ask(context.Context, string, string) (string, error) {
+    if !isPrepared { c.fail("prepared", "too early") }
+    println("the client \x1b[32masks\x1b[0m")
+    return ask("s1")
+}
+"#;
+
+const DEPLOYMENT: &str = "name = 'roles'
+nodes = 2
+[server]
+arguments = ['{idx}']
+[node.2]
+package = 'proxy'
+start = '3s'
+[client]
+setup = ['Prepare']
+operations = { Ask = 1 }
+checks = { prepared = 'The setup comes first' }
+[situations]
+asked = 'client asks'
+proxy-runs = 'proxy starts in second 3'
+snapshot = 'sends a snapshot'
+";
+
+#[test]
+fn a_deployment_has_several_programs_a_setup_and_situations() {
+    let Some(home) = copy_of_store() else { return };
+    let home = home.path();
+    let store = home.join("my store");
+    std::fs::write(store.join("shardlab.toml"), DEPLOYMENT).unwrap();
+    lab(home, "list", 0, &["power-failures", "`{idx}` is passed on unchanged"]);
+    lab(home, "run", 2, &["`node.2.package` is `my store/proxy`"]);
+    std::fs::create_dir(store.join("proxy")).unwrap();
+    std::fs::write(store.join("main.go"), UDP_SERVER.replace("ROLE", "store")).unwrap();
+    std::fs::write(store.join("proxy/main.go"), UDP_SERVER.replace("ROLE", "proxy")).unwrap();
+    std::fs::write(store.join("client/client.go"), CLIENT_WITH_SETUP).unwrap();
+    let counts = "in 2 passing runs: asked in 2, proxy-runs in 2, snapshot in 0";
+    let warning = "warning: no passing run reached the situation `snapshot`";
+    lab(home, "run no-faults --seeds 2 --disable real-work", 0, &[counts, warning]);
+    let replay = "replay no-faults --trace --disable real-work";
+    lab(home, replay, 0, &["datagram, store", "skipped, because the setup has not finished"]);
+    edit(home, "shardlab.toml", "package = 'proxy'", "");
+    lab(home, replay, 1, &["VIOLATED prepared"]);
+}

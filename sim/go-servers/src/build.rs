@@ -1,8 +1,7 @@
 //! Builds the server and the client of a description, and hands them over to workers.
 
-use crate::description::SystemFile;
-use crate::program::ServerProgram;
-use labrpc::NodeId;
+use crate::description::{ClientTable, SystemFile};
+use crate::program::{BuiltPrograms, ServerProgram};
 use labrpc::sim::Digest;
 use serde::{Deserialize, Serialize};
 use sim::campaign::{guest_of_worker, select_guest};
@@ -31,8 +30,11 @@ const LESSON: &str = "Your client reports this check. Its message above says wha
 #[derive(Serialize, Deserialize)]
 struct ServerHandover {
     description: String,
-    hashes: [String; 2],
-    probes: ProgramProbes,
+    /// The hash of each distinct program of the servers, and its probes.
+    programs: Vec<(String, ProgramProbes)>,
+    /// For each node, which of these programs it runs.
+    roles: Vec<usize>,
+    client: String,
 }
 
 /// The system that a command tests. Workers can start while this value exists.
@@ -48,19 +50,23 @@ impl SelectedServer {
     /// # Errors
     /// A message for the user.
     pub fn open(named: &Path) -> Result<SelectedServer, String> {
-        let path = if named.is_dir() { named.join(FILE_NAME) } else { named.into() };
-        let description = userio::text::read(&path, TextLimits::SMALL)
-            .map_err(|why| format!("cannot read `{}`: {why}", path.display()))?;
-        let invalid = |why: String| format!("`{}`: {}", path.display(), printable(&why));
-        let file = SystemFile::parse(&description).map_err(invalid)?;
+        let DescriptionFile { path, text: description, file } = DescriptionFile::read(named)?;
         let base = path.parent().filter(|it| it.is_dir()).unwrap_or(".".as_ref());
-        let package = |key: &str, path: &Path| {
-            let path = PathBuf::from_iter(userio::path::resolve(base, path).components());
+        let package = |key: &str, relative: &Path| {
+            let found = PathBuf::from_iter(userio::path::resolve(base, relative).components());
             let why =
-                format!("`{key}` is `{}`, which is no directory or `.go` file", path.display());
-            with_settings(GoBuild::of(&path).ok_or_else(|| invalid(why))?, &file)
+                format!("`{key}` is `{}`, which is no directory or `.go` file", found.display());
+            with_settings(GoBuild::of(&found).ok_or_else(|| invalid(&path, &why))?, &file)
         };
-        let server = package("server.package", &file.server.package)?;
+        let mut servers: Vec<(&Path, GoBuild)> = Vec::new();
+        let mut roles = Vec::new();
+        for (main, key) in file.all_nodes().map(|it| it.package()) {
+            let known = servers.iter().position(|it| it.0 == main);
+            roles.push(known.unwrap_or(servers.len()));
+            if known.is_none() {
+                servers.push((main, package(&key, main)?));
+            }
+        }
         let client = package("client.package", &file.client.package)?;
         let (building, end) = channel::<()>();
         let notice = std::thread::spawn(move || {
@@ -69,19 +75,35 @@ impl SelectedServer {
             }
         });
         // Most mistakes are in the client, and it is the smaller one.
-        let client = build_client(client, &server.directory, &file)?;
-        let (server, probes) = build_server(server, &file)?;
-        let modules = [GuestModule::compile(&server)?, GuestModule::compile(&client)?];
+        let client = build_client(client, &servers[0].1.directory, &file)?;
+        let built = servers.into_iter().map(|(_, go)| build_server(go, &file));
+        let built = built.collect::<Result<Vec<_>, _>>()?;
+        if let Some([first, ..]) = file.build.locks.as_deref()
+            && built.iter().all(|(_, probes)| probes.locks().is_empty())
+        {
+            return Err(format!(
+                "`build.locks` names `{first}`, but the server takes no lock there"
+            ));
+        }
+        let modules = built.iter().map(|(module, _)| GuestModule::compile(module));
+        let modules = modules.collect::<Result<Vec<_>, _>>()?;
+        let client = GuestModule::compile(&client)?;
         drop(building);
         _ = notice.join();
-        let hashes = modules.each_ref().map(|it| it.hash().into());
-        let handover = ServerHandover { description, hashes, probes };
+        let programs =
+            modules.iter().zip(built).map(|(it, (_, probes))| (it.hash().into(), probes));
+        let handover = ServerHandover {
+            description,
+            programs: programs.collect(),
+            roles,
+            client: client.hash().into(),
+        };
         let failed = |why| format!("cannot write a temporary file: {why}");
         let copy = NamedTempFile::new().map_err(failed)?;
         std::fs::write(&copy, serde_json::json!(handover).to_string()).map_err(failed)?;
         let option = format!("--system {}", userio::path::quoted(named));
         select_guest(GUEST, &option, &copy.path().to_string_lossy());
-        Ok(SelectedServer { suites: handover.suites(modules)?, _handover: Some(copy) })
+        Ok(SelectedServer { suites: handover.suites(&modules, client)?, _handover: Some(copy) })
     }
 
     /// The system of the parent, if this process is a worker for one.
@@ -91,36 +113,76 @@ impl SelectedServer {
                 std::fs::read(&path).map_err(|why| format!("cannot read `{path}`: {why}"))?;
             let handover: ServerHandover =
                 serde_json::from_slice(&text).expect("the parent wrote it");
-            let [server, client] = handover.hashes.each_ref().map(|it| GuestModule::of_parent(it));
-            Ok(SelectedServer { suites: handover.suites([server?, client?])?, _handover: None })
+            let modules = handover.programs.iter().map(|(hash, _)| GuestModule::of_parent(hash));
+            let modules = modules.collect::<Result<Vec<_>, _>>()?;
+            let client = GuestModule::of_parent(&handover.client)?;
+            Ok(SelectedServer { suites: handover.suites(&modules, client)?, _handover: None })
+        })
+    }
+
+    /// Like [`open`](Self::open), but builds nothing, so the suite cannot make runs.
+    ///
+    /// # Errors
+    /// A message for the user.
+    pub fn for_listing(named: &Path) -> Result<SelectedServer, String> {
+        Ok(SelectedServer {
+            suites: suites(DescriptionFile::read(named)?.file, None),
+            _handover: None,
         })
     }
 }
 
-impl ServerHandover {
-    fn suites(self, [server, client]: [GuestModule; 2]) -> Result<Vec<Suite>, String> {
-        let file = SystemFile::parse(&self.description)?;
-        let checks =
-            Vec::from_iter(file.client.checks.clone().into_iter().map(|(id, property)| {
-                CheckInfo::external(id.leak(), printable(&property).leak(), FILE_NAME, LESSON)
-            }));
-        let starts = Vec::from_iter((1..=file.nodes).map(|it| file.start_of(NodeId(it))));
-        let (table, load) = (&file.server, &file.client);
-        let machine =
-            (table.head_start, table.restart_on_exit, table.shared_localhost, table.strict_disk);
-        let all = serde_json::json!([
-            self.hashes,
-            starts,
-            machine,
-            load.keys,
-            load.timeout,
-            load.finally
-        ]);
-        let identity = format!("{:016x}", Digest::of(&all.to_string()));
-        let program = ServerProgram { file, server, probes: self.probes, client, checks, identity };
-        // A process tests one system, and suites and checks need static names.
-        Ok(vec![crate::system::suite(Box::leak(Box::new(program)))])
+struct DescriptionFile {
+    path: PathBuf,
+    text: String,
+    file: SystemFile,
+}
+
+impl DescriptionFile {
+    fn read(named: &Path) -> Result<DescriptionFile, String> {
+        let path = if named.is_dir() { named.join(FILE_NAME) } else { named.into() };
+        let text = userio::text::read(&path, TextLimits::SMALL)
+            .map_err(|why| format!("cannot read `{}`: {why}", path.display()))?;
+        let file = SystemFile::parse(&text).map_err(|why| invalid(&path, &why))?;
+        file.warnings().for_each(|it| userio::errln!("warning: {}", invalid(&path, &it)));
+        Ok(DescriptionFile { path, text, file })
     }
+}
+
+fn invalid(description: &Path, why: &str) -> String {
+    format!("`{}`: {}", description.display(), printable(why))
+}
+
+impl ServerHandover {
+    fn suites(self, modules: &[GuestModule], client: GuestModule) -> Result<Vec<Suite>, String> {
+        let file = SystemFile::parse(&self.description)?;
+        let nodes = Vec::from_iter(
+            file.all_nodes()
+                .zip(&self.roles)
+                .map(|(node, role)| (&self.programs[*role].0, node.filled(), node.start_time())),
+        );
+        let table = &file.server;
+        let machine = (table.restart_on_exit, table.shared_localhost, table.strict_disk);
+        let ClientTable { keys, timeout, setup, finally, .. } = &file.client;
+        let all = serde_json::json!([self.client, nodes, machine, keys, timeout, setup, finally]);
+        let identity = format!("{:016x}", Digest::of(&all.to_string()));
+        // Programs can share packages.
+        let mut seen = BTreeSet::new();
+        let locks = self.programs.iter().flat_map(|(_, probes)| probes.locks());
+        let locks = locks.filter(|it| seen.insert(*it)).cloned().collect();
+        let servers =
+            self.roles.iter().map(|it| (modules[*it].clone(), self.programs[*it].1.clone()));
+        let built = BuiltPrograms { servers: servers.collect(), client, locks, identity };
+        Ok(suites(file, Some(built)))
+    }
+}
+
+fn suites(file: SystemFile, built: Option<BuiltPrograms>) -> Vec<Suite> {
+    let checks = Vec::from_iter(file.client.checks.clone().into_iter().map(|(id, property)| {
+        CheckInfo::external(id.leak(), printable(&property).leak(), FILE_NAME, LESSON)
+    }));
+    // A process tests one system, and suites and checks need static names.
+    vec![crate::system::suite(Box::leak(Box::new(ServerProgram { file, checks, built })))]
 }
 
 fn with_settings(mut go: GoBuild, file: &SystemFile) -> Result<GoBuild, String> {
@@ -134,11 +196,6 @@ fn build_server(go: GoBuild, file: &SystemFile) -> Result<(Vec<u8>, ProgramProbe
     // The probes have paths from the current directory.
     let entry = go.memoized(&format!("{locks:?} {:?}", std::env::current_dir()), |go| {
         let (module, probes) = go.with_sockets()?.run_with_delays(locks)?;
-        if let (Some([first, ..]), []) = (locks, probes.locks()) {
-            return Err(format!(
-                "`build.locks` names `{first}`, but the server takes no lock there"
-            ));
-        }
         Ok([serde_json::json!(probes).to_string().into_bytes(), module].join(&b'\n'))
     })?;
     let end = entry.iter().position(|it| *it == b'\n').expect("it begins with a line");
@@ -196,7 +253,8 @@ fn build_client(mut go: GoBuild, server: &Path, file: &SystemFile) -> Result<Vec
 
 /// The file through which the driver calls the client. The compiler checks the signatures.
 fn methods(path: &str, file: &SystemFile) -> String {
-    let names = BTreeSet::from_iter(file.client.operations.keys().chain(&file.client.finally));
+    let ClientTable { operations, setup, finally, .. } = &file.client;
+    let names = BTreeSet::from_iter(operations.keys().chain(setup).chain(finally));
     let entries = String::from_iter(names.into_iter().map(|name| {
         let kind = if STORE_CALLS.contains(&name.as_str()) { name } else { "Own" };
         format!("\t\t\t\"{name}\": as{kind}(client.{name}),\n")

@@ -17,10 +17,10 @@ pub(crate) const AVAILABILITY: &CheckInfo = &CheckInfo::external(
     "availability",
     "When all faults have ended, reads and writes succeed, whichever host a client tries first",
     "docs/reference/go-servers.md",
-    "Read the servers' logs with `--trace`. If the scenario `no-faults` fails too, compare the \
-     addresses of servers and client: a server must listen at more than `localhost`. If only the \
-     leader serves, the client must try all its hosts. An answer such as \"empty\" is a \
-     result, and no error.",
+    "Read the servers' logs with `--trace`. If the scenario `no-faults` passes, a fault has \
+     destroyed something that the call needs, or a server has not recovered. Otherwise, check that \
+     servers listen at more than `localhost`, and that the client tries all hosts if only the \
+     leader serves. The client must return an answer such as \"empty\" as a result, not an error.",
 );
 
 pub(crate) fn built_in() -> impl Iterator<Item = &'static CheckInfo> {

@@ -2,6 +2,7 @@
 //! clients have seen.
 
 use crate::program::{ServerProgram, guest_setup};
+use crate::situations::AwaitedSituations;
 use bytes::Bytes;
 use futures::channel::oneshot;
 use futures::future::BoxFuture;
@@ -31,19 +32,27 @@ impl ClientGuest {
         ClientGuest { program, referee, input: GuestInput::default(), state: Mutex::default() }
     }
 
-    /// Starts the guest on the node of a client, unless it runs.
-    pub(crate) fn start(self: &Arc<Self>, network: &StreamNetwork, env: Env) {
+    /// Starts the guest on the node of a client. Returns false if it runs already.
+    pub(crate) fn start(
+        self: &Arc<Self>,
+        network: &StreamNetwork,
+        situations: &Arc<AwaitedSituations>,
+        env: Env,
+    ) -> bool {
         if std::mem::replace(&mut lock(&self.state).has_started, true) {
-            return;
+            return false;
         }
         let (program, receiver, referee) = (self.program, self.clone(), self.referee.clone());
-        let (input, machine) = (self.input.clone(), program.machine(network.attach(&env)));
+        let input = self.input.clone();
+        let machine = program.machine(network.attach(&env), situations);
         let setup = GuestSetup { input, ..guest_setup("client".into(), referee.now()) };
         env.clone().spawn(async move {
             let receive = move |frame| receiver.receive(frame);
-            let end = program.client.run_on_machine(env, (setup, None, machine), receive).await;
+            let end =
+                program.built().client.run_on_machine(env, (setup, None, machine), receive).await;
             referee.violate(end.failure.check, format!("the {}", end.failure.detail));
         });
+        true
     }
 
     fn receive(&self, frame: Bytes) -> Result<(), GuestFailure> {

@@ -1,11 +1,12 @@
 //! The file in which a user describes a system. `docs/reference/go-servers.md` explains its keys.
 
+use crate::nodes::{NodeSettings, NodeTable, ServerTable, check_tables, mistyped_placeholders};
 use labrpc::NodeId;
 use labrpc::sim::SimDuration;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use sim_streams::internal::{APPEND, DELETE, GET, PUT, STORE_CALLS, SWAP};
-use sim_streams::internal::{FaultKind, ServerWorkload, address_of, host_name};
-use std::collections::BTreeMap;
+use sim_streams::internal::{FaultKind, ServerWorkload};
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
@@ -29,6 +30,9 @@ pub(crate) struct SystemFile {
     #[serde(default)]
     node: BTreeMap<String, NodeTable>,
     pub(crate) client: ClientTable,
+    /// With the text that a log has when the situation occurs.
+    #[serde(default)]
+    pub(crate) situations: BTreeMap<String, String>,
 }
 
 #[derive(Deserialize, Default)]
@@ -39,31 +43,13 @@ pub(crate) struct BuildTable {
     pub(crate) locks: Option<Vec<String>>,
 }
 
-#[derive(Deserialize, Default)]
-#[serde(deny_unknown_fields, default)]
-pub(crate) struct ServerTable {
-    pub(crate) package: PathBuf,
-    arguments: Vec<String>,
-    environment: BTreeMap<String, String>,
-    files: BTreeMap<String, String>,
-    pub(crate) head_start: SimDuration,
-    pub(crate) restart_on_exit: bool,
-    pub(crate) shared_localhost: bool,
-    pub(crate) strict_disk: bool,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct NodeTable {
-    arguments: Vec<String>,
-}
-
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct ClientTable {
     pub(crate) package: PathBuf,
     /// With their weights.
     pub(crate) operations: BTreeMap<String, u32>,
+    pub(crate) setup: Vec<String>,
     pub(crate) finally: Vec<String>,
     /// With their properties.
     pub(crate) checks: BTreeMap<String, String>,
@@ -80,6 +66,7 @@ impl Default for ClientTable {
         ClientTable {
             package: "client".into(),
             operations: BTreeMap::new(),
+            setup: Vec::new(),
             finally: Vec::new(),
             checks: BTreeMap::new(),
             count: None,
@@ -92,14 +79,6 @@ impl Default for ClientTable {
     }
 }
 
-/// What one server gets at its start.
-#[derive(Serialize)]
-pub(crate) struct NodeStart {
-    pub(crate) arguments: Vec<String>,
-    pub(crate) environment: Vec<String>,
-    pub(crate) files: Vec<(String, String)>,
-}
-
 impl SystemFile {
     /// The error is one line.
     pub(crate) fn parse(text: &str) -> Result<SystemFile, String> {
@@ -109,6 +88,8 @@ impl SystemFile {
             line.map_or(String::new(), |it| format!("line {it}: ")) + error.message().trim()
         })?;
         file.check_numbers()?;
+        check_tables(&file.node, file.nodes)?;
+        file.check_starts()?;
         file.check_names()?;
         file.check_faults()?;
         Ok(file)
@@ -141,8 +122,18 @@ impl SystemFile {
         })
     }
 
+    fn check_starts(&self) -> Result<(), String> {
+        let end = SimDuration(self.client.start.0 + self.client.duration.0);
+        match (1..).zip(self.all_nodes()).find(|(_, it)| it.start_time().0 >= end.0) {
+            Some((node, _)) => {
+                Err(format!("node {node} must start before the workload ends at {end}"))
+            }
+            None => Ok(()),
+        }
+    }
+
     fn check_names(&self) -> Result<(), String> {
-        let ClientTable { operations, finally, checks, .. } = &self.client;
+        let ClientTable { operations, setup, finally, checks, .. } = &self.client;
         let is_plain = |name: &str| {
             name.starts_with(|it: char| it.is_ascii_lowercase())
                 && name.len() <= 40
@@ -152,28 +143,30 @@ impl SystemFile {
             name.starts_with(char::is_uppercase)
                 && name.chars().all(|it| it.is_alphanumeric() || it == '_')
         };
-        let is_node = |name: &str| (1..=self.nodes).any(|it| it.to_string() == name);
-        let is_path =
-            |path: &str| in_root(path).split('/').all(|it| !matches!(it, "" | "." | ".."));
+        let is_path = |path: &str| path.split('/').all(|it| !matches!(it, "" | "." | ".."));
+        let mut paths = self.all_nodes().flat_map(|it| it.files().into_keys());
+        let own_calls = || setup.iter().chain(finally);
+        let mut names = checks.keys().chain(self.situations.keys()).chain([&self.name]);
+        let is_log_text = |text: &str| !text.trim().is_empty() && !text.contains('\n');
         let is_taken = |name: &str| {
             let mut all = sim::oracle::all_checks().into_iter().chain(crate::checks::built_in());
             all.any(|it| it.id == name)
         };
         let has = |names: [&str; 2]| names.iter().any(|it| operations.contains_key(*it));
-        Err(if let Some(name) = checks.keys().chain([&self.name]).find(|it| !is_plain(it)) {
+        Err(if let Some(name) = names.find(|it| !is_plain(it)) {
             format!(
                 "the name `{name}` needs a small letter, then up to 39 such letters, digits or `-`"
             )
         } else if let Some(name) = checks.keys().find(|it| is_taken(it)) {
             format!("shardlab has a check `{name}` already; choose another name")
-        } else if let Some(name) = operations.keys().chain(finally).find(|it| !is_method(it)) {
+        } else if let Some(name) = operations.keys().chain(own_calls()).find(|it| !is_method(it)) {
             format!("the operation `{name}` must be the name of an exported method, such as `Get`")
-        } else if let Some(name) = finally.iter().find(|it| STORE_CALLS.contains(&it.as_str())) {
-            format!("`client.finally` is for operations of your own, and `{name}` is none")
-        } else if let Some(name) = self.node.keys().find(|it| !is_node(it)) {
-            format!("there is no `node.{name}`; the nodes are 1 to {}", self.nodes)
-        } else if let Some(path) = self.server.files.keys().find(|it| !is_path(it)) {
-            format!("`{path}` in `server.files` must be the path of a file, without `..`")
+        } else if let Some(name) = own_calls().find(|it| STORE_CALLS.contains(&it.as_str())) {
+            format!("`{name}` is a standard method; `setup` and `finally` take only custom ones")
+        } else if let Some(path) = paths.find(|it| !is_path(it)) {
+            format!("`{path}` in `files` must be the path of a file, without `..`")
+        } else if let Some((name, _)) = self.situations.iter().find(|it| !is_log_text(it.1)) {
+            format!("`situations.{name}` must be a string from one line of a log")
         } else if let Some(word) = self.build.flags.iter().find(|it| !it.starts_with('-')) {
             format!("`{word}` in `build.flags` is not a flag; write a value as in `-tags=purego`")
         } else if has([DELETE, SWAP]) && !has([PUT, APPEND]) {
@@ -195,10 +188,7 @@ impl SystemFile {
     }
 
     fn check_faults(&self) -> Result<(), String> {
-        let ServerTable { arguments, environment, files, .. } = &self.server;
-        let own_arguments = self.node.values().flat_map(|it| &it.arguments);
-        let mut texts =
-            arguments.iter().chain(own_arguments).chain(environment.values()).chain(files.values());
+        let mut texts = self.all_nodes().flat_map(|it| it.texts());
         let mut named = self.faults.iter().flatten().chain(&self.also_survives);
         if let Some(kind) = named.find(|kind| kind.is_excluded_by(&self.does_not_survive)) {
             Err(format!("`{}` is asked for, but `does_not_survive` rules it out", kind.name()))
@@ -225,6 +215,7 @@ impl SystemFile {
             faults: self.survived_faults(),
             strict_disk: self.server.strict_disk,
             operations: self.client.operations.clone(),
+            setup: self.client.setup.clone(),
             finally: self.client.finally.clone(),
             clients: self.clients(),
             keys,
@@ -234,28 +225,23 @@ impl SystemFile {
         }
     }
 
-    pub(crate) fn start_of(&self, node: NodeId) -> NodeStart {
-        let filled = |text: &str| {
-            (text.replace("{id}", &node.0.to_string()).replace("{host}", &host_name(node)))
-                .replace("{index}", &(node.0 - 1).to_string())
-                .replace("{ip}", &address_of(node).to_string())
-        };
-        let ServerTable { arguments, environment, files, .. } = &self.server;
-        let arguments = self.node.get(&node.0.to_string()).map_or(arguments, |it| &it.arguments);
-        NodeStart {
-            arguments: arguments.iter().map(|it| filled(it)).collect(),
-            environment: environment
-                .iter()
-                .map(|it| format!("{}={}", it.0, filled(it.1)))
-                .collect(),
-            files: files.iter().map(|(path, text)| (filled(in_root(path)), filled(text))).collect(),
-        }
+    pub(crate) fn node(&self, node: NodeId) -> NodeSettings<'_> {
+        NodeSettings::new(node, &self.server, &self.node)
     }
-}
 
-/// A server runs in the directory `/`.
-fn in_root(path: &str) -> &str {
-    path.trim_start_matches("./").trim_start_matches('/')
+    pub(crate) fn all_nodes(&self) -> impl Iterator<Item = NodeSettings<'_>> {
+        (1..=self.nodes).map(|it| self.node(NodeId(it)))
+    }
+
+    pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
+        let texts = self.all_nodes().flat_map(|it| it.texts());
+        BTreeSet::from_iter(texts.flat_map(|it| mistyped_placeholders(it))).into_iter().map(|word| {
+            format!(
+                "`{{{word}}}` is passed on unchanged; the placeholders are `{{id}}`, `{{index}}`, \
+                 `{{host}}` and `{{ip}}`"
+            )
+        })
+    }
 }
 
 #[cfg(test)]
@@ -270,11 +256,27 @@ mod tests {
                     environment = { AT = '{ip}' }\nfiles = { '/etc/{id}' = '{index}' }\n\
                     [node.1]\narguments = ['first']";
         let file = SystemFile::parse(&format!("{SMALL}{more}")).unwrap();
-        assert_eq!(file.start_of(NodeId(1)).arguments, ["first"]);
-        let second = file.start_of(NodeId(2));
+        assert_eq!(file.node(NodeId(1)).filled().arguments, ["first"]);
+        let second = file.node(NodeId(2)).filled();
         assert_eq!(second.arguments, ["s2:802", "{other}"]);
         assert_eq!(second.environment, ["AT=10.0.0.2"]);
         assert_eq!(second.files, [("etc/2".into(), "1".into())]);
+    }
+
+    #[test]
+    fn a_range_of_nodes_overrides_only_what_it_names() {
+        let more = "[server]\narguments = ['all']\nenvironment = { A = '1', B = '1' }\n\
+                    files = { a = '1', b = '1' }\nhead_start = '1s'\n\
+                    [node.2-3]\npackage = 'proxy'\nenvironment = { B = '{id}' }\n\
+                    files = { '/b' = '2' }\nstart = '5s'";
+        let file = SystemFile::parse(&format!("{}{more}", SMALL.replace('2', "4"))).unwrap();
+        let starts = Vec::from_iter(file.all_nodes().map(|it| it.start_time().0.as_secs()));
+        assert_eq!(starts, [0, 5, 5, 1]);
+        let third = file.node(NodeId(3));
+        assert_eq!(third.package(), ("proxy".as_ref(), "node.2-3.package".into()));
+        assert_eq!(third.filled().arguments, ["all"]);
+        assert_eq!(third.filled().environment, ["A=1", "B=3"]);
+        assert_eq!(third.filled().files, [("a".into(), "1".into()), ("b".into(), "2".into())]);
     }
 
     #[test]
@@ -299,6 +301,11 @@ mod tests {
             ("[client]", "[client]\nchecks = { panic = '' }", "has a check `panic`"),
             ("[client]", "[client]\nchecks = { real-work = '' }", "has a check `real-work`"),
             ("[client]", "[node.3]\narguments = []\n[client]", "no `node.3`"),
+            ("[client]", "[node.2-1]\n[client]", "no `node.2-1`"),
+            ("[client]", "[node.1-2]\n[node.2]\n[client]", "both describe node 2"),
+            ("[client]", "[node.2]\nstart = '10s'\n[client]", "before the workload ends at 10s"),
+            ("[client]", "[client]\nsetup = ['Put']", "`Put` is a standard method"),
+            ("[client]", "[situations]\nsent = ''\n[client]", "a string from one line"),
             ("[client]", "[server.files]\n'../a' = ''\n[client]", "without `..`"),
             ("Put", "'Put)'", "exported method"),
             ("Put", "Delete", "no operation creates a key"),

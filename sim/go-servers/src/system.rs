@@ -2,8 +2,9 @@
 
 use crate::checks::{self, AVAILABILITY, REAL_WORK};
 use crate::clients::ClientGuest;
-use crate::description::NodeStart;
+use crate::nodes::NodeStart;
 use crate::program::{ServerProgram, guest_setup};
+use crate::situations::AwaitedSituations;
 use futures::future::BoxFuture;
 use labrpc::settings::FileSystem;
 use labrpc::{Direction, Env, Kind, NodeId, Time};
@@ -68,7 +69,8 @@ impl BlackBox for ServerSystem {
         }
         let clients = Arc::new(ClientGuest::new(self.0, referee.clone()));
         let wall_times = self.0.servers().map(|_| Arc::default()).collect();
-        Arc::new(ServerRun { program: self.0, referee, load, clients, wall_times })
+        let situations = Arc::new(AwaitedSituations::new(&self.0.file.situations));
+        Arc::new(ServerRun { program: self.0, referee, load, clients, situations, wall_times })
     }
 
     fn checks(&self) -> Vec<&'static CheckInfo> {
@@ -80,7 +82,7 @@ impl BlackBox for ServerSystem {
     }
 
     fn module(&self) -> Option<&str> {
-        Some(&self.0.identity)
+        self.0.built.as_ref().map(|it| &*it.identity)
     }
 
     fn program(&self) -> Option<&dyn UserProgram> {
@@ -105,7 +107,11 @@ impl UserProgram for ServerSystem {
     }
 
     fn locks(&self) -> &[LockPlace] {
-        self.0.probes.locks()
+        self.0.built.as_ref().map_or(&[], |it| &it.locks)
+    }
+
+    fn situations(&self) -> Vec<String> {
+        self.0.file.situations.keys().cloned().collect()
     }
 
     fn locks_per_delay(&self) -> u64 {
@@ -126,6 +132,7 @@ struct ServerRun {
     referee: Arc<dyn Referee>,
     load: Arc<ServerLoad>,
     clients: Arc<ClientGuest>,
+    situations: Arc<AwaitedSituations>,
     /// By server.
     wall_times: Vec<Arc<AtomicU64>>,
 }
@@ -144,42 +151,57 @@ impl BlackBoxRun for ServerRun {
         servers: Vec<NodeId>,
     ) -> Box<dyn BlackBoxClient> {
         if number == 1 {
-            self.clients.start(&self.load.network, env.clone());
+            self.start_clients(&env, number);
         }
         Box::new(self.new_client(env, number, servers.first().copied()))
     }
 
     fn verify(self: Arc<Self>, env: Env, number: u32) -> BoxFuture<'static, ()> {
-        self.clients.start(&self.load.network, env.clone());
-        Box::pin(self.new_client(env, number, None).verify())
+        self.start_clients(&env, number);
+        Box::pin(async move {
+            self.new_client(env, number, None).verify().await;
+            self.situations.report(&*self.referee);
+        })
     }
 }
 
 impl ServerRun {
+    /// The first client to call this gets the guest of all clients, and does their setup.
+    fn start_clients(&self, env: &Env, number: u32) {
+        let is_first = self.clients.start(&self.load.network, &self.situations, env.clone());
+        if is_first && !self.program.file.client.setup.is_empty() {
+            env.spawn(self.new_client(env.clone(), number, None).set_up());
+        }
+    }
+
     fn new_client(&self, env: Env, number: u32, server: Option<NodeId>) -> ServerClient {
         ServerClient::new(self.load.clone(), self.clients.clone(), env, number, server)
     }
 
     async fn supervise(self: Arc<Self>, env: Env, streams: StreamHost) {
         let ServerRun { program, referee, .. } = &*self;
-        if env.id() != NodeId(1) {
-            env.sleep((Time::ZERO + program.file.server.head_start.0).since(referee.now())).await;
+        let settings = program.file.node(env.id());
+        let (module, probes) = &program.built().servers[env.id().0 as usize - 1];
+        let start = Time::ZERO + settings.start_time().0;
+        // Even a sleep of no length yields, and saved plans depend on the order of tasks.
+        if env.id() != NodeId(1) || start > Time::ZERO {
+            env.sleep(start.since(referee.now())).await;
         }
         for earlier_starts in 0.. {
-            let NodeStart { arguments, environment, files } = program.file.start_of(env.id());
+            let NodeStart { arguments, environment, files } = settings.filled();
             let setup = guest_setup(env.id().to_string(), referee.now());
             let last_wall_time = self.wall_times[env.id().0 as usize - 1].clone();
             let parts = (
                 GuestSetup { arguments, environment, ..setup },
-                Some(program.probes.of_boot(ServiceObserver::of_code(referee, &env))),
+                Some(probes.of_boot(ServiceObserver::of_code(referee, &env))),
                 GuestMachine {
                     files,
                     last_wall_time,
                     earlier_starts,
-                    ..program.machine(streams.clone())
+                    ..program.machine(streams.clone(), &self.situations)
                 },
             );
-            let end = program.server.run_on_machine(env.clone(), parts, |_| Ok(())).await;
+            let end = module.run_on_machine(env.clone(), parts, |_| Ok(())).await;
             if end.failure.check.id == "panic" && referee.excuses_exit(&env, &end.failure.detail) {
                 return;
             }

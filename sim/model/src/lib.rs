@@ -41,7 +41,7 @@ pub mod internal {
         RingRow, RingRows, RingSnapshot, RingSpaceProbe, RingVector,
     };
     pub use crate::system::operations::{MachineChange, Machines, ProcedureFailure};
-    pub use crate::system::user_program::UserProgram;
+    pub use crate::system::user_program::{UserProgram, missed_situation};
     pub use history::internal::KvCall;
     pub use history::internal::escaped;
 }

@@ -25,6 +25,7 @@ mod progress;
 mod result_file;
 mod result_line;
 mod seeds;
+mod situations;
 mod source_text;
 mod statistics;
 mod summary;

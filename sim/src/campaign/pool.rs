@@ -8,6 +8,7 @@ use super::known::{KnownFailures, SetAside};
 use super::process::Process;
 use super::progress::CampaignProgress;
 use super::result_file::{EarlierRun, ResultFile};
+use super::situations::SituationCounts;
 use super::summary::{CampaignSummary, CutShort};
 use super::worker::{Task, TaskWatch, WorkerMessage};
 use super::{Job, Signature, Tested};
@@ -163,6 +164,7 @@ pub fn run_in(
         on_finding,
     };
     pool.results.known = KnownFailures::new(rules.known, rules.suites);
+    pool.results.situations = SituationCounts::new(rules.suites);
     if let RunPlace::Workers(hangs) = place {
         pool.hangs = *hangs;
         for slot in 0..options.jobs.max(1) {

@@ -6,6 +6,7 @@ use super::finding::Finding;
 use super::known::{KnownFailures, SetAside, conclusion_with_known};
 use super::layout::{joined, wrapped};
 use super::result_file::ResultFile;
+use super::situations::SituationCounts;
 use super::statistics::format_count;
 use crate::oracle::MARKS;
 use crate::oracle::pairs::{ACTIVITIES, IDLE_RUN, STRIKES, mark_of_pair};
@@ -49,6 +50,7 @@ pub struct CampaignSummary {
     /// The likely sources of divergences.
     pub(crate) diagnoses: Vec<(Job, Diagnosis)>,
     pub(super) known: KnownFailures,
+    pub(super) situations: SituationCounts,
     started: Instant,
     /// The time for the reports of findings, which is not that of the runs.
     pub(super) reporting: Duration,
@@ -98,6 +100,7 @@ impl CampaignSummary {
             stuck: Vec::new(),
             diagnoses: Vec::new(),
             known: KnownFailures::default(),
+            situations: SituationCounts::default(),
             messages: 0,
             virtual_seconds: 0.0,
             marks: vec![(0, 0); MARKS.len()],
@@ -115,6 +118,7 @@ impl CampaignSummary {
     pub(super) fn count(&mut self, summary: &RunSummary) {
         self.runs += 1;
         self.skipped += u64::from(summary.skipped);
+        self.situations.count(summary);
         self.messages += summary.messages;
         self.virtual_seconds += summary.virtual_nanos as f64 / 1e9;
         for ((runs, times), count) in self.marks.iter_mut().zip(&summary.marks) {
@@ -224,6 +228,7 @@ impl CampaignSummary {
         }
         text.push_str(&coverage_notes(self.skipped, &self.waived, &self.not_checked));
         text.push_str(&idle_note(&self.marks, self.runs));
+        text.push_str(&self.situations.text());
         text.push_str(&self.known.text());
         text.push_str(&self.early_end());
         let _ = writeln!(text, "{}", self.conclusion());

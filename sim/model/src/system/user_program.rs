@@ -20,6 +20,12 @@ pub trait UserProgram {
     /// The places at which plans can delay a thread, if the servers ask the observer of their code.
     fn locks(&self) -> &[LockPlace];
 
+    /// The names of the situations that the user wants a campaign to reach. A run that misses one
+    /// reports that with the text of [`missed_situation`].
+    fn situations(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// A run with delays has them at one in this many places.
     fn locks_per_delay(&self) -> u64 {
         2
@@ -40,4 +46,9 @@ pub trait UserProgram {
     fn interleaves_handlers(&self, _plan: &Plan) -> bool {
         false
     }
+}
+
+/// The entry in `unreached` of a run that has missed one of the user's situations.
+pub fn missed_situation(name: &str) -> String {
+    format!("the situation `{name}` did not occur")
 }

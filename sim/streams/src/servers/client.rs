@@ -48,6 +48,11 @@ pub struct ServerClient {
 impl BlackBoxClient for ServerClient {
     fn execute<'a>(&'a mut self, op: &'a serde_json::Value) -> BoxFuture<'a, ()> {
         let op = MethodCall::deserialize(op).expect("the plan is valid");
+        let ServerLoad { referee, state, .. } = &*self.load;
+        if lock(state).pending_setup.is_some() {
+            referee.unreached("an operation is skipped, because the setup has not finished".into());
+            return Box::pin(async {});
+        }
         Box::pin(async move { _ = self.call(&op).await })
     }
 }
@@ -90,12 +95,43 @@ impl ServerClient {
         }
         let state = &mut *lock(state);
         state.keys.extend(in_history.map(|_| op.key.clone()));
-        state.proven.extend(result.is_ok().then(|| op.call.clone()));
+        // The setup is not evidence that the workload has done anything.
+        let is_proof = result.is_ok() && state.pending_setup.is_none();
+        state.proven.extend(is_proof.then(|| op.call.clone()));
         if outcome == MethodOutcome::Done && [GET, PUT, SWAP].contains(&&*op.call) {
             let value = if op.call == GET { data } else { op.value.clone().into() };
             state.latest.insert(op.key.clone(), value);
         }
         result
+    }
+
+    /// The first step of a run. It calls each method of the setup until that succeeds.
+    pub async fn set_up(mut self) {
+        let load = self.load.clone();
+        for name in &load.workload.setup {
+            while let Err(why) = self.call(&MethodCall::new(name, 0, 0)).await {
+                lock(&load.state).pending_setup = Some(format!("`{name}` fails: {why}"));
+                self.server = NodeId(self.server.0 % load.workload.nodes + 1);
+                self.env.sleep(PAUSE).await;
+            }
+        }
+        lock(&load.state).pending_setup = None;
+    }
+
+    /// Returns false if a server that is out of service excuses an unfinished setup.
+    async fn await_setup(&self) -> Result<bool, String> {
+        let recovery = self.load.time_to_recover();
+        let start = self.env.now();
+        loop {
+            let Some(why) = lock(&self.load.state).pending_setup.clone() else { return Ok(true) };
+            if let Some(server) = self.load.referee.server_out_of_service() {
+                self.load.waive_availability(server);
+                return Ok(false);
+            } else if self.env.now().since(start) >= recovery {
+                return Err(format!("the setup did not finish within {recovery:?}: {why}"));
+            }
+            self.env.sleep(PAUSE).await;
+        }
     }
 
     /// The last step of a run.
@@ -108,6 +144,9 @@ impl ServerClient {
     }
 
     async fn examine(&mut self) -> Result<(), String> {
+        if !self.await_setup().await? {
+            return Ok(());
+        }
         let load = self.load.clone();
         let mut values = FINAL_VALUES..;
         let ServerLoad { workload, state, .. } = &*load;

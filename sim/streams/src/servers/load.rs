@@ -48,6 +48,8 @@ pub(super) struct LoadState {
     /// The methods that have succeeded.
     pub(super) proven: BTreeSet<String>,
     pub(super) keys: BTreeSet<String>,
+    /// Why the setup has not finished yet.
+    pub(super) pending_setup: Option<String>,
     is_availability_waived: bool,
 }
 
@@ -59,7 +61,8 @@ impl ServerLoad {
         referee: Arc<dyn Referee>,
     ) -> Arc<ServerLoad> {
         let network = StreamNetwork::default();
-        let state = Mutex::default();
+        let pending_setup = workload.setup.first().map(|it| format!("`{it}` has not returned"));
+        let state = Mutex::new(LoadState { pending_setup, ..LoadState::default() });
         let talkers = workload.servers().filter(|_| workload.servers_talk && workload.nodes > 1);
         let loners = Arc::new(Mutex::new(talkers.collect()));
         let setting = |name| plan.settings().get(name).copied().unwrap_or(0);

@@ -21,6 +21,8 @@ pub struct ServerWorkload {
     pub strict_disk: bool,
     /// With their weights.
     pub operations: BTreeMap<String, u32>,
+    /// The operations that must succeed before any other.
+    pub setup: Vec<String>,
     /// The operations that end a run.
     pub finally: Vec<String>,
     pub clients: u32,

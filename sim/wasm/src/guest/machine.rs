@@ -28,7 +28,11 @@ pub struct GuestMachine {
     pub last_wall_time: Arc<AtomicU64>,
     /// How often the program has run before in this boot.
     pub earlier_starts: u32,
+    /// Gets each line that the program prints.
+    pub log_reader: LogReader,
 }
+
+pub(super) type LogReader = Arc<dyn Fn(&str) + Send + Sync>;
 
 /// The guest reports each 32nd visit of a lock. After this many reports in one instant, the lock
 /// seems to be in a busy loop.

@@ -96,6 +96,7 @@ pub async fn run(
         None => (ROOM, false, "guest".into()),
     };
     let last_wall_time = machine.as_ref().map(|it| it.last_wall_time.clone());
+    let log_reader = machine.as_ref().map(|it| it.log_reader.clone());
     let host = GuestHost {
         clock: clock::GuestClock::new(&env, &setup, last_wall_time.unwrap_or_default()),
         arguments: [vec!["node".into()], setup.arguments].concat(),
@@ -105,7 +106,7 @@ pub async fn run(
         memory: None,
         limits: failure::GrowthLimits(room),
         entropy: env.rng(&entropy),
-        streams: streams::GuestStreams::new(setup.channel, setup.input, receive),
+        streams: streams::GuestStreams::new(setup.channel, setup.input, receive, log_reader),
         files: files::GuestFiles::new(&env, room as u64, has_typical_disk),
         sockets: sockets::GuestSockets::default(),
         machine,

@@ -3,6 +3,7 @@
 use super::MessageSink;
 use super::channel::{GuestChannel, GuestInput};
 use super::failure::{GuestStop, LastWords};
+use super::machine::LogReader;
 use super::sockets::SOCKETS;
 use bytes::BytesMut;
 
@@ -28,6 +29,7 @@ pub struct GuestStreams {
     /// Whether a read fails instead of waiting. Go asks for that, so that other goroutines run.
     pub is_nonblocking: bool,
     receive: MessageSink,
+    log_reader: Option<LogReader>,
     output: BytesMut,
     open_line: Vec<u8>,
     last_line: String,
@@ -36,13 +38,19 @@ pub struct GuestStreams {
 }
 
 impl GuestStreams {
-    pub fn new(channel: GuestChannel, input: GuestInput, receive: MessageSink) -> GuestStreams {
+    pub fn new(
+        channel: GuestChannel,
+        input: GuestInput,
+        receive: MessageSink,
+        log_reader: Option<LogReader>,
+    ) -> GuestStreams {
         let (is_nonblocking, output, open_line, last_line, panic) = Default::default();
         GuestStreams {
             channel,
             input,
             is_nonblocking,
             receive,
+            log_reader,
             output,
             open_line,
             last_line,
@@ -87,8 +95,9 @@ impl GuestStreams {
         if self.open_line.is_empty() {
             return;
         }
-        let line = String::from_utf8_lossy(self.open_line.trim_ascii_end()).into_owned();
+        let line = without_colours(&String::from_utf8_lossy(self.open_line.trim_ascii_end()));
         self.open_line.clear();
+        self.log_reader.iter().for_each(|read| read(&line));
         let begins_panic = ["panic: ", "fatal error: "].iter().any(|it| line.starts_with(it));
         if self.panic.is_empty() && !begins_panic {
             labrpc::sim::print(format_args!("{line}\n"));
@@ -111,4 +120,20 @@ impl GuestStreams {
             lines => LastWords::Panic(lines),
         }
     }
+}
+
+/// Removes the escape sequences with which a terminal's colours are chosen.
+fn without_colours(line: &str) -> String {
+    let mut parts = line.split("\x1b[");
+    let mut plain = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let after_codes = part.trim_start_matches(|it: char| it.is_ascii_digit() || it == ';');
+        plain.extend(after_codes.strip_prefix('m').map_or(["\x1b[", part], |text| ["", text]));
+    }
+    plain
+}
+
+#[test]
+fn a_log_line_loses_its_colours_and_nothing_else() {
+    assert_eq!(without_colours("[\x1b[1;32mINF\x1b[0m] 5m \x1b[2J"), "[INF] 5m \x1b[2J");
 }

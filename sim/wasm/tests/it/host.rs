@@ -65,6 +65,7 @@ pub(crate) fn probe_with(
                         || env.disk().has_directories(),
                     last_wall_time,
                     earlier_starts: 0,
+                    log_reader: Arc::new(|_| ()),
                 };
                 module.run_on_machine(env, (setup, None, machine), receive).await.failure
             } else {
