@@ -113,6 +113,8 @@ install_tools() {
   python3 -c 'import ensurepip' 2> /dev/null || missing+=(python3-venv)
   [ -d /usr/share/gocode/src/github.com/hashicorp/raft ] || missing+=(golang-github-hashicorp-raft-dev)
   [ -d /usr/share/gocode/src/go.etcd.io/etcd ] || missing+=(golang-etcd-server-dev)
+  [ -d /usr/share/gocode/src/github.com/hashicorp/serf ] ||
+    missing+=(golang-github-hashicorp-serf-dev)
   [ ${#missing[@]} -eq 0 ] || from_debian "${missing[@]}"
   if ! command -v cargo > /dev/null; then
     curl --proto '=https' --tlsv1.2 -sSf https://sh.rustup.rs | sh -s -- -y --profile minimal
