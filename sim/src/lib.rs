@@ -49,7 +49,7 @@ pub mod internal {
     pub use crate::campaign::guest::replace_handover;
     pub use crate::campaign::hang::record_last_run;
     pub use crate::explain::shared_prefix::run as run_with_shared_prefix;
-    pub use sim_check::internal::check_store;
+    pub use sim_check::internal::{KafkaLog, SetElements, check_store};
     pub use sim_histories::internal::ConsistencyModel;
     pub use sim_model::internal::{
         CodeAct, LockDelay, LockPlace, NEWEST_FORMAT, OperatorCommand, PlannedCall, RunSpec,

@@ -53,6 +53,8 @@ pub mod levels;
 pub mod lin;
 pub mod serializability;
 mod watch;
+#[allow(missing_docs, reason = "only `internal` exports these items")]
+mod workloads;
 
 /// For the packages of shardlab. These items may change in any release.
 #[doc(hidden)]
@@ -60,6 +62,8 @@ pub mod internal {
     pub use crate::levels::view::check_levels_of_view;
     pub use crate::lin::hints::{ExecutedCall, check_hinted};
     pub use crate::lin::view::{check_store, check_view};
+    pub use crate::workloads::logs::KafkaLog;
+    pub use crate::workloads::set::SetElements;
 }
 
 pub use history;

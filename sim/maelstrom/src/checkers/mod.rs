@@ -4,24 +4,23 @@
 
 mod counter;
 mod ids;
-mod logs;
-mod set;
 #[cfg(test)]
 mod tests;
 mod txns;
 
-pub use logs::KafkaLog;
-
 use crate::workload::Workload;
+use labrpc::Time;
+use sim::internal::{KafkaLog, SetElements};
 use sim::oracle::CheckInfo;
+use std::collections::BTreeMap;
 
 /// A run uses only the checker of its workload.
 #[derive(Default)]
 pub struct WorkloadCheckers {
     pub ids: ids::IssuedIds,
-    pub set: set::SetElements,
+    pub set: SetElements<Time>,
     pub counter: counter::PossibleSums,
-    pub logs: logs::KafkaLogs,
+    pub logs: BTreeMap<u64, KafkaLog>,
     pub txns: txns::TxnJournal,
 }
 

@@ -82,7 +82,8 @@ impl WorkloadClient {
                 "not sent, because the clients were busy: {left} of {planned} operations"
             ));
         }
-        lines.extend(quantiles("stable latency", lock(checkers).set.stable_latencies()));
+        let latencies = lock(checkers).set.unstable_spans().map(|[a, b]| b.since(a)).collect();
+        lines.extend(quantiles("stable latency", latencies));
         lines.iter().for_each(|line| referee.note(None, line));
         lock(remarks).figures.insert(plan.scenario.clone(), (plan.seed, lines));
     }

@@ -2,9 +2,9 @@
 
 use super::WorkloadClient;
 use super::final_phase::RECOVERY;
-use crate::checkers::KafkaLog;
 use labrpc::lock;
 use serde_json::json;
+use sim::internal::KafkaLog;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

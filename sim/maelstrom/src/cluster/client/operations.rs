@@ -2,6 +2,7 @@
 
 use super::WorkloadClient;
 use crate::checkers::ENOUGH_OPERATIONS;
+use crate::wire::excerpt;
 use crate::workload::{PlannedAccess, Workload};
 use labrpc::lock;
 use serde_json::{Value, json};
@@ -48,9 +49,12 @@ impl WorkloadClient {
         let field = if self.cluster.workload == Workload::Broadcast { "messages" } else { "value" };
         let began = self.now();
         // Go writes an empty list as `null`, and Maelstrom accepts that.
-        let values: Option<Vec<_>> = self.fetch(json!({ "type": "read" }), field, "a list").await?;
-        let (span, values) = ([began, self.now()], values.unwrap_or_default());
-        self.cluster.judge(|it| it.set.read(&self.server(), span, &values, self.is_final));
+        let values: Option<Vec<Value>> =
+            self.fetch(json!({ "type": "read" }), field, "a list").await?;
+        let span = [began, self.now()];
+        let number = |it: Value| it.as_u64().ok_or_else(|| excerpt(it.to_string().as_bytes()));
+        let values = values.into_iter().flatten().map(number);
+        self.cluster.judge(|it| it.set.read(&self.server(), span, values, self.is_final));
         Some(())
     }
 

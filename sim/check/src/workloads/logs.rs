@@ -1,9 +1,7 @@
-//! The checker of `kafka`. Offsets may be sparse, so a gap in a poll is wrong only if some reply
+//! The checker of a log. Offsets may be sparse, so a gap in a poll is wrong only if some reply
 //! shows a message in it, earlier or later.
 
 use std::collections::BTreeMap;
-
-pub type KafkaLogs = BTreeMap<u64, KafkaLog>;
 
 /// What clients know of one key.
 #[derive(Default)]
@@ -106,6 +104,18 @@ impl KafkaLog {
             Some((offset, (message, server))) => Err(format!(
                 "lost write: {server} acknowledged message {message} at offset {offset}, but no \
                  poll returned it"
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// These pairs, in order, are the result of polling the log from its start to its end.
+    pub fn check_whole(&self, server: &str, pairs: &[[u64; 2]]) -> Result<(), String> {
+        let is_missing = |offset: &u64| pairs.binary_search_by_key(offset, |it| it[0]).is_err();
+        match self.offsets.iter().find(|(offset, _)| is_missing(offset)) {
+            Some((offset, (message, witness))) => Err(format!(
+                "lost write: {witness} had message {message} at offset {offset}, but the final \
+                 poll of the whole log at {server} lacks it"
             )),
             None => Ok(()),
         }
