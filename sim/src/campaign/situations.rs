@@ -41,9 +41,8 @@ impl SituationCounts {
         let passed = format_count(self.passed_runs, "passing run");
         let counts = format!("situations reached in {passed}: {}", each.join(", "));
         let missed = self.reached.iter().filter(|(_, runs)| **runs == 0);
-        let warnings = missed.map(|(name, _)| {
-            format!("warning: no passing run reached the situation `{name}`, so it is not tested")
-        });
+        let warnings = missed
+            .map(|(name, _)| format!("warning: no passing run reached the situation `{name}`"));
         joined(wrapped("", 4, &counts)) + &joined(warnings)
     }
 }

@@ -156,7 +156,9 @@ impl FailureStore<'_> {
                 Ok(directory) => {
                     lines.push(layout::command("Page", &how_to_open(&directory.join("run.html"))));
                     let shrunk = RunSpec::parse(&read(&directory.join(SHRUNK_FILE))).ok();
-                    if let Some((shrunk, run)) =
+                    if shrunk.as_ref().is_some_and(|it| has_same_parts(it, &spec)) {
+                        lines.push(layout::command("Shrink", &commands.of("shrink")));
+                    } else if let Some((shrunk, run)) =
                         shrunk.and_then(|it| record(&it).map(|run| (it, run)))
                     {
                         let faults = FaultCounts::of(&run.timeline(), |_| true);
@@ -335,6 +337,12 @@ impl FailureStore<'_> {
 
 fn read(file: &Path) -> String {
     userio::text::read(file, super::source::PLAN_LIMITS).unwrap_or_default()
+}
+
+/// A slow system may not finish a single smaller run in [`SHRINK_TIME`].
+fn has_same_parts(shrunk: &RunSpec, original: &RunSpec) -> bool {
+    Size::of(&shrunk.plan) == Size::of(&original.plan)
+        && (&shrunk.operators, &shrunk.lock_delays) == (&original.operators, &original.lock_delays)
 }
 
 /// `faults` are those of the run, because a plan also has faults in its steps.
