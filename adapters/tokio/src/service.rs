@@ -55,6 +55,7 @@ impl<C: Clone + Send + 'static> TokioService<C> {
             faults: ServerFault::usually_survived(),
             strict_disk: true,
             operations: BTreeMap::new(),
+            ready: Vec::new(),
             setup: Vec::new(),
             finally: Vec::new(),
             clients: 3,

@@ -9,7 +9,7 @@ fn copy_of_store() -> Option<tempfile::TempDir> {
     copy_of(Path::new(STORE))
 }
 
-fn copy_of(store: &Path) -> Option<tempfile::TempDir> {
+pub(crate) fn copy_of(store: &Path) -> Option<tempfile::TempDir> {
     let home =
         (cfg!(feature = "wasm") && testkit::tool::has_go()).then(tempfile::tempdir)?.unwrap();
     shell(home.path(), &format!("cp -RL '{}' 'my store'", store.display()), 0);
@@ -17,14 +17,14 @@ fn copy_of(store: &Path) -> Option<tempfile::TempDir> {
 }
 
 #[track_caller]
-fn lab(home: &Path, line: &str, code: i32, expected: &[&str]) -> String {
+pub(crate) fn lab(home: &Path, line: &str, code: i32, expected: &[&str]) -> String {
     let output = shell(home, &format!("\"$0\" {line} --system 'my store'"), code);
     let words = Vec::from_iter(output.split_whitespace()).join(" ");
     expected.iter().for_each(|it| assert!(words.contains(it), "no `{it}` in:\n{output}"));
     output
 }
 
-fn edit(home: &Path, file: &str, old: &str, new: &str) {
+pub(crate) fn edit(home: &Path, file: &str, old: &str, new: &str) {
     let path = home.join("my store").join(file);
     let text = std::fs::read_to_string(&path).unwrap();
     assert!(text.contains(old), "{file} lacks `{old}`");

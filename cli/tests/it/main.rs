@@ -12,6 +12,7 @@ mod debugging;
 mod determinism;
 #[cfg(feature = "zoo")]
 mod forks;
+mod go_deployments;
 mod go_labs;
 mod go_servers;
 mod installation;

@@ -1,7 +1,9 @@
 //! Builds the server and the client of a description, and hands them over to workers.
 
+use crate::assertions;
 use crate::description::{ClientTable, SystemFile};
-use crate::program::{BuiltPrograms, ServerProgram};
+use crate::driver::build_client;
+use crate::program::{BuiltProgram, BuiltPrograms, ProgramFacts, ServerProgram};
 use labrpc::sim::Digest;
 use serde::{Deserialize, Serialize};
 use sim::campaign::{guest_of_worker, select_guest};
@@ -9,10 +11,9 @@ use sim::internal::UserProgram;
 use sim::oracle::CheckInfo;
 use sim::scenario::Suite;
 use sim::timeline::text::printable;
-use sim_streams::internal::STORE_CALLS;
 use sim_wasm::internal::ProgramProbes;
-use sim_wasm::{GUEST_PACKAGE, GoBuild, GuestModule};
-use std::collections::BTreeSet;
+use sim_wasm::{GoBuild, GuestModule};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
@@ -21,20 +22,21 @@ use userio::text::TextLimits;
 
 const GUEST: &str = "go-server";
 const FILE_NAME: &str = "shardlab.toml";
-/// The main package of the client seems to lie here.
-const DRIVER: &str = "shardlabdriver";
-const DRIVER_SOURCE: &str = include_str!("../driver/main.go");
 const LESSON: &str = "Your client reports this check. Its message above says what it has seen.";
 
 /// A large program has more locks than a variable of the environment can name.
 #[derive(Serialize, Deserialize)]
 struct ServerHandover {
     description: String,
-    /// The hash of each distinct program of the servers, and its probes.
-    programs: Vec<(String, ProgramProbes)>,
-    /// For each node, which of these programs it runs.
-    roles: Vec<usize>,
-    client: String,
+    /// Each distinct program of the servers, with its package. The first is that of node 1.
+    servers: Vec<(PathBuf, NamedModule)>,
+    client: NamedModule,
+}
+
+#[derive(Serialize, Deserialize)]
+struct NamedModule {
+    hash: String,
+    facts: ProgramFacts,
 }
 
 /// The system that a command tests. Workers can start while this value exists.
@@ -59,11 +61,8 @@ impl SelectedServer {
             with_settings(GoBuild::of(&found).ok_or_else(|| invalid(&path, &why))?, &file)
         };
         let mut servers: Vec<(&Path, GoBuild)> = Vec::new();
-        let mut roles = Vec::new();
-        for (main, key) in file.all_nodes().map(|it| it.package()) {
-            let known = servers.iter().position(|it| it.0 == main);
-            roles.push(known.unwrap_or(servers.len()));
-            if known.is_none() {
+        for (main, key) in file.all_settings().map(|it| it.package()) {
+            if servers.iter().all(|it| it.0 != main) {
                 servers.push((main, package(&key, main)?));
             }
         }
@@ -76,34 +75,30 @@ impl SelectedServer {
         });
         // Most mistakes are in the client, and it is the smaller one.
         let client = build_client(client, &servers[0].1.directory, &file)?;
-        let built = servers.into_iter().map(|(_, go)| build_server(go, &file));
+        let built = servers.iter().map(|(_, go)| build_server(go.clone(), &file));
         let built = built.collect::<Result<Vec<_>, _>>()?;
-        if let Some([first, ..]) = file.build.locks.as_deref()
-            && built.iter().all(|(_, probes)| probes.locks().is_empty())
-        {
-            return Err(format!(
-                "`build.locks` names `{first}`, but the server takes no lock there"
-            ));
-        }
-        let modules = built.iter().map(|(module, _)| GuestModule::compile(module));
-        let modules = modules.collect::<Result<Vec<_>, _>>()?;
-        let client = GuestModule::compile(&client)?;
+        check_probes(&file, &Vec::from_iter(built.iter().map(|it| &it.1)))?;
+        // The cache keeps a module while it is loaded.
+        let mut modules = BTreeMap::new();
+        let mut compile = |(module, facts): (Vec<u8>, ProgramFacts)| {
+            let module = GuestModule::compile(&module)?;
+            let hash = module.hash().to_owned();
+            modules.insert(hash.clone(), module);
+            Ok::<_, String>(NamedModule { hash, facts })
+        };
+        let servers =
+            servers.iter().zip(built).map(|(it, built)| Ok((it.0.into(), compile(built)?)));
+        let servers = servers.collect::<Result<_, String>>()?;
+        let handover = ServerHandover { description, servers, client: compile(client)? };
         drop(building);
         _ = notice.join();
-        let programs =
-            modules.iter().zip(built).map(|(it, (_, probes))| (it.hash().into(), probes));
-        let handover = ServerHandover {
-            description,
-            programs: programs.collect(),
-            roles,
-            client: client.hash().into(),
-        };
         let failed = |why| format!("cannot write a temporary file: {why}");
         let copy = NamedTempFile::new().map_err(failed)?;
         std::fs::write(&copy, serde_json::json!(handover).to_string()).map_err(failed)?;
         let option = format!("--system {}", userio::path::quoted(named));
         select_guest(GUEST, &option, &copy.path().to_string_lossy());
-        Ok(SelectedServer { suites: handover.suites(&modules, client)?, _handover: Some(copy) })
+        let suites = handover.suites(|hash| Ok(modules[hash].clone()))?;
+        Ok(SelectedServer { suites, _handover: Some(copy) })
     }
 
     /// The system of the parent, if this process is a worker for one.
@@ -113,10 +108,7 @@ impl SelectedServer {
                 std::fs::read(&path).map_err(|why| format!("cannot read `{path}`: {why}"))?;
             let handover: ServerHandover =
                 serde_json::from_slice(&text).expect("the parent wrote it");
-            let modules = handover.programs.iter().map(|(hash, _)| GuestModule::of_parent(hash));
-            let modules = modules.collect::<Result<Vec<_>, _>>()?;
-            let client = GuestModule::of_parent(&handover.client)?;
-            Ok(SelectedServer { suites: handover.suites(&modules, client)?, _handover: None })
+            Ok(SelectedServer { suites: handover.suites(GuestModule::of_parent)?, _handover: None })
         })
     }
 
@@ -153,26 +145,54 @@ fn invalid(description: &Path, why: &str) -> String {
     format!("`{}`: {}", description.display(), printable(why))
 }
 
+/// Checks that the programs of the servers have what the description refers to.
+fn check_probes(file: &SystemFile, servers: &[&ProgramFacts]) -> Result<(), String> {
+    let mut locks = servers.iter().flat_map(|it| &it.probes).flat_map(ProgramProbes::locks);
+    let has_failpoints = servers.iter().any(|it| !it.failpoints().is_empty());
+    let mut procedures = file.procedures.iter();
+    if let Some([first, ..]) = file.build.locks.as_deref()
+        && locks.next().is_none()
+    {
+        Err(format!("`build.locks` names `{first}`, but the server takes no lock there"))
+    } else if let Some((name, _)) = procedures.find(|it| it.1.uses_failpoints() && !has_failpoints)
+    {
+        Err(format!(
+            "`procedures.{name}` needs a failpoint, but the packages in `build.locks` have no \
+             comment `// gofail: var`"
+        ))
+    } else {
+        Ok(())
+    }
+}
+
 impl ServerHandover {
-    fn suites(self, modules: &[GuestModule], client: GuestModule) -> Result<Vec<Suite>, String> {
+    fn suites(
+        self,
+        load: impl Fn(&str) -> Result<GuestModule, String>,
+    ) -> Result<Vec<Suite>, String> {
         let file = SystemFile::parse(&self.description)?;
-        let nodes = Vec::from_iter(
-            file.all_nodes()
-                .zip(&self.roles)
-                .map(|(node, role)| (&self.programs[*role].0, node.filled(), node.start_time())),
-        );
+        let hash_of = |package| self.servers.iter().find(|it| it.0 == package).map(|it| &it.1.hash);
+        let nodes = file.all_settings().map(|it| {
+            (hash_of(it.package().0), it.filled(), it.start_time(), it.restarts_on_exit())
+        });
+        let nodes = Vec::from_iter(nodes);
         let table = &file.server;
-        let machine = (table.restart_on_exit, table.shared_localhost, table.strict_disk);
+        let machine = (table.shared_localhost, table.strict_disk);
         let ClientTable { keys, timeout, setup, finally, .. } = &file.client;
-        let all = serde_json::json!([self.client, nodes, machine, keys, timeout, setup, finally]);
+        let steps = Vec::from_iter(file.procedures.values().map(|it| &it.steps));
+        let calls = (keys, timeout, setup, finally, steps, table.stop_timeout);
+        let all = serde_json::json!([self.client.hash, nodes, machine, calls]);
         let identity = format!("{:016x}", Digest::of(&all.to_string()));
         // Programs can share packages.
         let mut seen = BTreeSet::new();
-        let locks = self.programs.iter().flat_map(|(_, probes)| probes.locks());
-        let locks = locks.filter(|it| seen.insert(*it)).cloned().collect();
-        let servers =
-            self.roles.iter().map(|it| (modules[*it].clone(), self.programs[*it].1.clone()));
-        let built = BuiltPrograms { servers: servers.collect(), client, locks, identity };
+        let probes = self.servers.iter().flat_map(|it| &it.1.facts.probes);
+        let locks =
+            probes.flat_map(|it| it.locks()).filter(|it| seen.insert(*it)).cloned().collect();
+        let built =
+            |NamedModule { hash, facts }| load(&hash).map(|module| BuiltProgram { module, facts });
+        let servers = self.servers.into_iter().map(|(package, it)| Ok((package, built(it)?)));
+        let servers = servers.collect::<Result<_, String>>()?;
+        let built = BuiltPrograms { servers, client: built(self.client)?, locks, identity };
         Ok(suites(file, Some(built)))
     }
 }
@@ -191,89 +211,26 @@ fn with_settings(mut go: GoBuild, file: &SystemFile) -> Result<GoBuild, String> 
     go.add_flags(&file.build.flags).map(|()| go)
 }
 
-fn build_server(go: GoBuild, file: &SystemFile) -> Result<(Vec<u8>, ProgramProbes), String> {
-    let locks = file.build.locks.as_deref();
-    // The probes have paths from the current directory.
-    let entry = go.memoized(&format!("{locks:?} {:?}", std::env::current_dir()), |go| {
-        let (module, probes) = go.with_sockets()?.run_with_delays(locks)?;
-        Ok([serde_json::json!(probes).to_string().into_bytes(), module].join(&b'\n'))
+/// Like [`GoBuild::memoized`], for a module and its facts.
+pub(crate) fn memoized(
+    go: GoBuild,
+    variant: &str,
+    build: impl FnOnce(GoBuild) -> Result<(Vec<u8>, Option<ProgramProbes>), String>,
+) -> Result<(Vec<u8>, ProgramFacts), String> {
+    let entry = go.memoized(variant, |go| {
+        let assertions = assertions::catalog(&go)?;
+        let (module, probes) = build(go.with_sockets()?)?;
+        let facts = serde_json::json!(ProgramFacts { probes, assertions });
+        Ok([facts.to_string().into_bytes(), module].join(&b'\n'))
     })?;
     let end = entry.iter().position(|it| *it == b'\n').expect("it begins with a line");
     Ok((entry[end + 1..].into(), serde_json::from_slice(&entry[..end]).expect("it has a checksum")))
 }
 
-/// A client without a `go.mod` of its own seems to lie below the server, wherever it is. So it can
-/// import all that the server can, and the user's checkout needs no new file.
-fn build_client(mut go: GoBuild, server: &Path, file: &SystemFile) -> Result<Vec<u8>, String> {
-    let (source, only) = (go.directory.clone(), go.package.replace(format!("./{DRIVER}")));
-    let failed = |why: std::io::Error| format!("cannot read `{}`: {why}", source.display());
-    let embedded = go.embedded_files()?;
-    if !source.join("go.mod").exists() {
-        go.directory = server.into();
-    }
-    let copy = Path::new(DRIVER).join("client");
-    go.redirect(embedded.into_iter().map(|it| (copy.join(&it), source.join(it))))?;
-    for entry in source.read_dir().map_err(failed)? {
-        let name = entry.map_err(failed)?.file_name().to_string_lossy().into_owned();
-        if only.as_ref().map_or(name.ends_with(".go"), |it| *it == format!("./{name}")) {
-            let text = userio::text::read(source.join(&name), TextLimits::SMALL).map_err(failed)?;
-            go.overlay.insert(copy.join(name), Some(text));
-        }
-    }
-    if go.overlay.is_empty() {
-        return Err(format!("`client.package` is `{}`, which has no Go file", source.display()));
-    }
-    let lacks_module =
-        || format!("`{}` is in no module; run `go mod init NAME` there", server.display());
-    let path = format!("{}/{DRIVER}", go.import_path()?.ok_or_else(lacks_module)?);
-    for (name, text) in [
-        ("guest/guest.go", GUEST_PACKAGE.into()),
-        ("main.go", DRIVER_SOURCE.replace("shardlab/guest", &format!("{path}/guest"))),
-        ("methods.go", methods(&path, file)),
-    ] {
-        go.overlay.insert(Path::new(DRIVER).join(name), Some(text));
-    }
-    let place = go.directory.clone();
-    go.memoized("client", |go| go.with_sockets()?.run()).map_err(|errors| {
-        let start = format!("cannot build `{}`", place.display());
-        let errors = errors.replacen(&start, &format!("cannot build `{}`", source.display()), 1);
-        let errors =
-            errors.replace(&*place.join(copy).to_string_lossy(), &source.to_string_lossy());
-        let generated = place.join(DRIVER).join("methods.go:").display().to_string();
-        let reworded = errors.lines().map(|line| match line.split_once(&generated) {
-            Some((before, after)) => {
-                let why = after.split_once(' ').unwrap_or_default().1;
-                format!("{before}shardlab cannot call the client: {why}")
-            }
-            None => line.into(),
-        });
-        Vec::from_iter(reworded).join("\n")
+fn build_server(go: GoBuild, file: &SystemFile) -> Result<(Vec<u8>, ProgramFacts), String> {
+    let locks = file.build.locks.as_deref();
+    // The probes have paths from the current directory.
+    memoized(go, &format!("{locks:?} {:?}", std::env::current_dir()), |go| {
+        go.run_with_delays(locks).map(|(module, probes)| (module, Some(probes)))
     })
-}
-
-/// The file through which the driver calls the client. The compiler checks the signatures.
-fn methods(path: &str, file: &SystemFile) -> String {
-    let ClientTable { operations, setup, finally, .. } = &file.client;
-    let names = BTreeSet::from_iter(operations.keys().chain(setup).chain(finally));
-    let entries = String::from_iter(names.into_iter().map(|name| {
-        let kind = if STORE_CALLS.contains(&name.as_str()) { name } else { "Own" };
-        format!("\t\t\t\"{name}\": as{kind}(client.{name}),\n")
-    }));
-    format!(
-        r#"package main
-
-import user "{path}/client"
-
-func init() {{
-	connect = func(hosts []string) (methods, error) {{
-		client, err := user.Connect(hosts, fail)
-		if err != nil {{
-			return nil, err
-		}}
-		return methods{{
-{entries}		}}, nil
-	}}
-}}
-"#
-    )
 }

@@ -23,6 +23,14 @@ pub(crate) const AVAILABILITY: &CheckInfo = &CheckInfo::external(
      leader serves. The client must return an answer such as \"empty\" as a result, not an error.",
 );
 
+pub(crate) const ASSERTION: &CheckInfo = &CheckInfo::external(
+    "sdk-assertion",
+    "No `Always` of the Antithesis SDK is false, and no `Unreachable` is reached",
+    "docs/reference/go-servers.md",
+    "The program itself says that this must not happen. Start at the line above, and read its log \
+     with `--trace`.",
+);
+
 pub(crate) fn built_in() -> impl Iterator<Item = &'static CheckInfo> {
-    GUEST_CHECKS.into_iter().chain([REAL_WORK])
+    GUEST_CHECKS.into_iter().chain([REAL_WORK, ASSERTION])
 }

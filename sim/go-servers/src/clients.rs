@@ -1,7 +1,7 @@
 //! The clients of a run. They share one guest, so that the user's checks can compare what several
 //! clients have seen.
 
-use crate::program::{ServerProgram, guest_setup};
+use crate::program::ServerProgram;
 use crate::situations::AwaitedSituations;
 use bytes::Bytes;
 use futures::channel::oneshot;
@@ -44,12 +44,12 @@ impl ClientGuest {
         }
         let (program, receiver, referee) = (self.program, self.clone(), self.referee.clone());
         let input = self.input.clone();
-        let machine = program.machine(network.attach(&env), situations);
-        let setup = GuestSetup { input, ..guest_setup("client".into(), referee.now()) };
+        let machine = program.machine(network.attach(&env), situations.reader("the client".into()));
+        let client = &program.built().client;
+        let setup = GuestSetup { input, ..client.setup("client".into(), referee.now()) };
         env.clone().spawn(async move {
             let receive = move |frame| receiver.receive(frame);
-            let end =
-                program.built().client.run_on_machine(env, (setup, None, machine), receive).await;
+            let end = client.module.run_on_machine(env, (setup, None, machine), receive).await;
             referee.violate(end.failure.check, format!("the {}", end.failure.detail));
         });
         true

@@ -1,11 +1,12 @@
 //! The file in which a user describes a system. `docs/reference/go-servers.md` explains its keys.
 
 use crate::nodes::{NodeSettings, NodeTable, ServerTable, check_tables, mistyped_placeholders};
+use crate::procedures::ProcedureTable;
 use labrpc::NodeId;
 use labrpc::sim::SimDuration;
 use serde::Deserialize;
 use sim_streams::internal::{APPEND, DELETE, GET, PUT, STORE_CALLS, SWAP};
-use sim_streams::internal::{FaultKind, ServerWorkload};
+use sim_streams::internal::{FaultKind, ReadyWorkload, ServerWorkload, plans};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
@@ -29,6 +30,8 @@ pub(crate) struct SystemFile {
     pub(crate) server: ServerTable,
     #[serde(default)]
     node: BTreeMap<String, NodeTable>,
+    #[serde(default)]
+    pub(crate) procedures: BTreeMap<String, ProcedureTable>,
     pub(crate) client: ClientTable,
     /// With the text that a log has when the situation occurs.
     #[serde(default)]
@@ -49,6 +52,7 @@ pub(crate) struct ClientTable {
     pub(crate) package: PathBuf,
     /// With their weights.
     pub(crate) operations: BTreeMap<String, u32>,
+    pub(crate) workloads: Vec<ReadyWorkload>,
     pub(crate) setup: Vec<String>,
     pub(crate) finally: Vec<String>,
     /// With their properties.
@@ -66,6 +70,7 @@ impl Default for ClientTable {
         ClientTable {
             package: "client".into(),
             operations: BTreeMap::new(),
+            workloads: Vec::new(),
             setup: Vec::new(),
             finally: Vec::new(),
             checks: BTreeMap::new(),
@@ -82,13 +87,17 @@ impl Default for ClientTable {
 impl SystemFile {
     /// The error is one line.
     pub(crate) fn parse(text: &str) -> Result<SystemFile, String> {
-        let file: SystemFile = toml::from_str(text).map_err(|error| {
+        let mut file: SystemFile = toml::from_str(text).map_err(|error| {
             let span = error.span().filter(|_| !error.message().starts_with("missing field"));
             let line = span.map(|it| text[..it.start].matches('\n').count() + 1);
             line.map_or(String::new(), |it| format!("line {it}: ")) + error.message().trim()
         })?;
+        for name in file.client.workloads.iter().flat_map(|it| it.operations()) {
+            file.client.operations.entry(name.into()).or_insert(1);
+        }
         file.check_numbers()?;
         check_tables(&file.node, file.nodes)?;
+        file.check_procedures()?;
         file.check_starts()?;
         file.check_names()?;
         file.check_faults()?;
@@ -115,11 +124,31 @@ impl SystemFile {
         }
         within("client.duration", client.duration.0.as_millis(), 1_000..=600_000, " ms")?;
         within("client.timeout", client.timeout.0.as_millis(), 10..=20_000, " ms")?;
+        if let Some(timeout) = self.server.stop_timeout {
+            within("server.stop_timeout", timeout.0.as_millis(), 0..=120_000, " ms")?;
+        }
         let most = MAX_OPERATIONS / client.duration.0.as_secs();
         within("client.rate", client.rate.into(), 1..=most.into(), "")?;
         client.operations.iter().try_for_each(|(name, weight)| {
             within(&format!("client.operations.{name}"), (*weight).into(), 1..=1_000, "")
         })
+    }
+
+    fn check_procedures(&self) -> Result<(), String> {
+        self.procedures.iter().try_for_each(|(name, table)| {
+            if plans::is_built_in(name) || *name == self.name {
+                return Err(format!(
+                    "`{name}` names a scenario or the suite; rename the procedure"
+                ));
+            }
+            table.check(self.nodes).map_err(|why| format!("`procedures.{name}` {why}"))
+        })
+    }
+
+    /// The methods that are called outside the workload.
+    pub(crate) fn custom_calls(&self) -> impl Iterator<Item = &str> {
+        let listed = self.client.setup.iter().chain(&self.client.finally).map(String::as_str);
+        listed.chain(self.procedures.values().flat_map(ProcedureTable::calls))
     }
 
     fn check_starts(&self) -> Result<(), String> {
@@ -133,7 +162,7 @@ impl SystemFile {
     }
 
     fn check_names(&self) -> Result<(), String> {
-        let ClientTable { operations, setup, finally, checks, .. } = &self.client;
+        let ClientTable { operations, workloads, checks, .. } = &self.client;
         let is_plain = |name: &str| {
             name.starts_with(|it: char| it.is_ascii_lowercase())
                 && name.len() <= 40
@@ -144,13 +173,21 @@ impl SystemFile {
                 && name.chars().all(|it| it.is_alphanumeric() || it == '_')
         };
         let is_path = |path: &str| path.split('/').all(|it| !matches!(it, "" | "." | ".."));
-        let mut paths = self.all_nodes().flat_map(|it| it.files().into_keys());
-        let own_calls = || setup.iter().chain(finally);
-        let mut names = checks.keys().chain(self.situations.keys()).chain([&self.name]);
+        let mut paths = self.all_settings().flat_map(|it| it.files().into_keys());
+        let mut calls = operations.keys().map(String::as_str).chain(self.custom_calls());
+        let workload = self.workload();
+        let is_standard =
+            |name: &&str| STORE_CALLS.contains(name) || workload.is_ready_method(name);
+        let is_implied = |name: &&String| {
+            workload.is_ready_method(name)
+                && !workloads.iter().flat_map(|it| it.operations()).any(|it| it == *name)
+        };
+        let tables = checks.keys().chain(self.situations.keys()).chain(self.procedures.keys());
+        let mut names = tables.chain([&self.name]);
         let is_log_text = |text: &str| !text.trim().is_empty() && !text.contains('\n');
         let is_taken = |name: &str| {
-            let mut all = sim::oracle::all_checks().into_iter().chain(crate::checks::built_in());
-            all.any(|it| it.id == name)
+            let all = sim::oracle::all_checks().into_iter().chain(crate::checks::built_in());
+            all.chain(workloads.iter().map(|it| it.check())).any(|it| it.id == name)
         };
         let has = |names: [&str; 2]| names.iter().any(|it| operations.contains_key(*it));
         Err(if let Some(name) = names.find(|it| !is_plain(it)) {
@@ -159,10 +196,12 @@ impl SystemFile {
             )
         } else if let Some(name) = checks.keys().find(|it| is_taken(it)) {
             format!("shardlab has a check `{name}` already; choose another name")
-        } else if let Some(name) = operations.keys().chain(own_calls()).find(|it| !is_method(it)) {
+        } else if let Some(name) = calls.find(|it| !is_method(it)) {
             format!("the operation `{name}` must be the name of an exported method, such as `Get`")
-        } else if let Some(name) = own_calls().find(|it| STORE_CALLS.contains(&it.as_str())) {
-            format!("`{name}` is a standard method; `setup` and `finally` take only custom ones")
+        } else if let Some(name) = self.custom_calls().find(is_standard) {
+            format!("`{name}` is a standard method, so only `client.operations` can name it")
+        } else if let Some(name) = operations.keys().find(is_implied) {
+            format!("shardlab calls `{name}` by itself; remove it from `client.operations`")
         } else if let Some(path) = paths.find(|it| !is_path(it)) {
             format!("`{path}` in `files` must be the path of a file, without `..`")
         } else if let Some((name, _)) = self.situations.iter().find(|it| !is_log_text(it.1)) {
@@ -173,8 +212,8 @@ impl SystemFile {
             "no operation creates a key; add `Put` or `Append` to `client.operations`".into()
         } else if operations.keys().all(|it| it == GET) {
             "`client.operations` changes nothing; write, for example, `{ Get = 1, Put = 1 }`".into()
-        } else if !operations.contains_key(GET) && checks.is_empty() {
-            "no result would be checked; add the operation `Get`, or `client.checks`".into()
+        } else if !operations.contains_key(GET) && checks.is_empty() && workloads.is_empty() {
+            "no result would be checked; add `Get`, `client.workloads` or `client.checks`".into()
         } else {
             return Ok(());
         })
@@ -188,7 +227,7 @@ impl SystemFile {
     }
 
     fn check_faults(&self) -> Result<(), String> {
-        let mut texts = self.all_nodes().flat_map(|it| it.texts());
+        let mut texts = self.all_settings().flat_map(|it| it.texts());
         let mut named = self.faults.iter().flatten().chain(&self.also_survives);
         if let Some(kind) = named.find(|kind| kind.is_excluded_by(&self.does_not_survive)) {
             Err(format!("`{}` is asked for, but `does_not_survive` rules it out", kind.name()))
@@ -215,6 +254,7 @@ impl SystemFile {
             faults: self.survived_faults(),
             strict_disk: self.server.strict_disk,
             operations: self.client.operations.clone(),
+            ready: self.client.workloads.clone(),
             setup: self.client.setup.clone(),
             finally: self.client.finally.clone(),
             clients: self.clients(),
@@ -233,8 +273,26 @@ impl SystemFile {
         (1..=self.nodes).map(|it| self.node(NodeId(it)))
     }
 
+    /// The settings of a node that these procedures have started, in this order.
+    pub(crate) fn node_after(&self, node: NodeId, procedures: &[String]) -> NodeSettings<'_> {
+        let changes =
+            procedures.iter().filter_map(|it| Some((it, self.procedures[it].then.as_ref()?)));
+        changes.fold(self.node(node), |settings, (name, table)| {
+            settings.with(format!("procedures.{name}.then"), table)
+        })
+    }
+
+    /// The first settings of each node, and those that any one procedure gives it.
+    pub(crate) fn all_settings(&self) -> impl Iterator<Item = NodeSettings<'_>> {
+        let changing = self.procedures.iter().filter(|(_, table)| table.then.is_some());
+        self.all_nodes().chain(changing.flat_map(move |(name, table)| {
+            let name = std::slice::from_ref(name);
+            table.nodes(self.nodes).map(move |node| self.node_after(NodeId(node), name))
+        }))
+    }
+
     pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
-        let texts = self.all_nodes().flat_map(|it| it.texts());
+        let texts = self.all_settings().flat_map(|it| it.texts());
         BTreeSet::from_iter(texts.flat_map(|it| mistyped_placeholders(it))).into_iter().map(|word| {
             format!(
                 "`{{{word}}}` is passed on unchanged; the placeholders are `{{id}}`, `{{index}}`, \
@@ -245,78 +303,4 @@ impl SystemFile {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    const SMALL: &str = "name = 'a'\nnodes = 2\n[client]\noperations = { Get = 1, Put = 1 }\n";
-
-    #[test]
-    fn each_node_gets_its_own_words() {
-        let more = "[server]\narguments = ['{host}:80{id}', '{other}']\n\
-                    environment = { AT = '{ip}' }\nfiles = { '/etc/{id}' = '{index}' }\n\
-                    [node.1]\narguments = ['first']";
-        let file = SystemFile::parse(&format!("{SMALL}{more}")).unwrap();
-        assert_eq!(file.node(NodeId(1)).filled().arguments, ["first"]);
-        let second = file.node(NodeId(2)).filled();
-        assert_eq!(second.arguments, ["s2:802", "{other}"]);
-        assert_eq!(second.environment, ["AT=10.0.0.2"]);
-        assert_eq!(second.files, [("etc/2".into(), "1".into())]);
-    }
-
-    #[test]
-    fn a_range_of_nodes_overrides_only_what_it_names() {
-        let more = "[server]\narguments = ['all']\nenvironment = { A = '1', B = '1' }\n\
-                    files = { a = '1', b = '1' }\nhead_start = '1s'\n\
-                    [node.2-3]\npackage = 'proxy'\nenvironment = { B = '{id}' }\n\
-                    files = { '/b' = '2' }\nstart = '5s'";
-        let file = SystemFile::parse(&format!("{}{more}", SMALL.replace('2', "4"))).unwrap();
-        let starts = Vec::from_iter(file.all_nodes().map(|it| it.start_time().0.as_secs()));
-        assert_eq!(starts, [0, 5, 5, 1]);
-        let third = file.node(NodeId(3));
-        assert_eq!(third.package(), ("proxy".as_ref(), "node.2-3.package".into()));
-        assert_eq!(third.filled().arguments, ["all"]);
-        assert_eq!(third.filled().environment, ["A=1", "B=3"]);
-        assert_eq!(third.filled().files, [("a".into(), "1".into()), ("b".into(), "2".into())]);
-    }
-
-    #[test]
-    fn each_mistake_is_named() {
-        for (old, new, why) in [
-            ("nodes = 2", "nodes = 4294967295", "`nodes` is 4294967295; use 1 to 9"),
-            ("nodes = 2", "", "missing field `nodes`"),
-            ("nodes", "faults = ['kill']\nnodes", "line 2: unknown variant `kill`"),
-            (
-                "nodes",
-                "faults = ['lost-disks']\ndoes_not_survive = ['kills']\nnodes",
-                "rules it out",
-            ),
-            (
-                "nodes",
-                "also_survives = ['address-changes']\nserver.arguments = ['{ip}']\nnodes",
-                "fixed address",
-            ),
-            ("'a'", "'A b'", "the name `A b`"),
-            ("[client]", "[client]\nkey = 1", "line 4: unknown field `key`"),
-            ("[client]", "[client]\nrate = 9999", "use 1 to 2500"),
-            ("[client]", "[client]\nchecks = { panic = '' }", "has a check `panic`"),
-            ("[client]", "[client]\nchecks = { real-work = '' }", "has a check `real-work`"),
-            ("[client]", "[node.3]\narguments = []\n[client]", "no `node.3`"),
-            ("[client]", "[node.2-1]\n[client]", "no `node.2-1`"),
-            ("[client]", "[node.1-2]\n[node.2]\n[client]", "both describe node 2"),
-            ("[client]", "[node.2]\nstart = '10s'\n[client]", "before the workload ends at 10s"),
-            ("[client]", "[client]\nsetup = ['Put']", "`Put` is a standard method"),
-            ("[client]", "[situations]\nsent = ''\n[client]", "a string from one line"),
-            ("[client]", "[server.files]\n'../a' = ''\n[client]", "without `..`"),
-            ("Put", "'Put)'", "exported method"),
-            ("Put", "Delete", "no operation creates a key"),
-            ("[client]", "[build]\nflags = ['-tags', 'x']\n[client]", "`x` in `build.flags`"),
-            ("[client]", "[server]\nhead_start = '2s'\n[client]", "must be after"),
-            ("Put = 1", "Put = 0", "`client.operations.Put` is 0"),
-            (", Put = 1", "", "changes nothing"),
-            ("Get = 1, ", "", "no result would be checked"),
-        ] {
-            let error = SystemFile::parse(&SMALL.replace(old, new)).err().unwrap();
-            assert!(error.contains(why), "{error}");
-        }
-    }
-}
+mod tests;

@@ -1,19 +1,25 @@
 //! Runs an ordinary Go server, unchanged, with a client that uses the server's own library.
 //!
-//! * Before a run: `description` and `nodes` read the user's file, and `build` makes the modules.
-//! * In a run: `system` starts the servers, `clients` drives the client's guest, and `situations`
-//!   reads their logs.
+//! * Before a run: `description`, `nodes` and `procedures` read the user's file, and `build` and
+//!   `driver` make the modules.
+//! * In a run: `system` gives each server a `machine`, `clients` drives the client's guest,
+//!   `deployment` carries out procedures, and `situations` reads logs and `assertions`.
 //! * The package `sim-streams` draws the load and the faults, and keeps the history.
 //!
 //! `docs/how-to/test-a-go-server.md` is the guide.
 
 #![warn(missing_docs)]
 
+mod assertions;
 mod build;
 mod checks;
 mod clients;
+mod deployment;
 mod description;
+mod driver;
+mod machine;
 mod nodes;
+mod procedures;
 mod program;
 mod situations;
 mod system;

@@ -18,7 +18,8 @@ pub(crate) struct ServerTable {
     environment: BTreeMap<String, String>,
     files: BTreeMap<String, String>,
     pub(crate) head_start: SimDuration,
-    pub(crate) restart_on_exit: bool,
+    pub(crate) stop_timeout: Option<SimDuration>,
+    restart_on_exit: bool,
     pub(crate) shared_localhost: bool,
     pub(crate) strict_disk: bool,
 }
@@ -30,7 +31,8 @@ pub(crate) struct NodeTable {
     arguments: Option<Vec<String>>,
     environment: BTreeMap<String, String>,
     files: BTreeMap<String, String>,
-    start: Option<SimDuration>,
+    restart_on_exit: Option<bool>,
+    pub(crate) start: Option<SimDuration>,
 }
 
 /// What one server gets at its start.
@@ -45,11 +47,11 @@ pub(crate) struct NodeStart {
 pub(crate) struct NodeSettings<'a> {
     node: NodeId,
     server: &'a ServerTable,
-    /// With its name, such as `2` or `2-4`.
-    own: Option<(&'a String, &'a NodeTable)>,
+    /// The tables that override `server`, with keys such as `node.2-4`. The last one wins.
+    layers: Vec<(String, &'a NodeTable)>,
 }
 
-fn nodes_of(table: &str) -> Option<RangeInclusive<u32>> {
+pub(crate) fn nodes_of(table: &str) -> Option<RangeInclusive<u32>> {
     let (first, last) = table.split_once('-').unwrap_or((table, table));
     let number = |text: &str| text.parse().ok().filter(|it: &u32| it.to_string() == text);
     Some(number(first)?..=number(last)?).filter(|it| !it.is_empty())
@@ -78,38 +80,49 @@ impl<'a> NodeSettings<'a> {
         tables: &'a BTreeMap<String, NodeTable>,
     ) -> NodeSettings<'a> {
         let own = tables.iter().find(|it| nodes_of(it.0).is_some_and(|it| it.contains(&node.0)));
-        NodeSettings { node, server, own }
+        let layers = Vec::from_iter(own.map(|(name, table)| (format!("node.{name}"), table)));
+        NodeSettings { node, server, layers }
+    }
+
+    /// The settings after the table with this key has changed them.
+    pub(crate) fn with(mut self, key: String, table: &'a NodeTable) -> NodeSettings<'a> {
+        self.layers.push((key, table));
+        self
+    }
+
+    fn tables(&self) -> impl DoubleEndedIterator<Item = &'a NodeTable> {
+        self.layers.iter().map(|it| it.1)
     }
 
     /// The main package, and the key that names it.
     pub(crate) fn package(&self) -> (&'a Path, String) {
-        match self.own {
-            Some((name, NodeTable { package: Some(path), .. })) => {
-                (path, format!("node.{name}.package"))
-            }
-            _ => (&self.server.package, "server.package".into()),
-        }
+        let mut layers = self.layers.iter().rev();
+        let own = layers.find_map(|(key, table)| Some((&**key, table.package.as_ref()?)));
+        let (key, path) = own.unwrap_or(("server", &self.server.package));
+        (path, format!("{key}.package"))
     }
 
     /// When the program runs for the first time.
     pub(crate) fn start_time(&self) -> SimDuration {
         let usual = if self.node.0 == 1 { SimDuration::default() } else { self.server.head_start };
-        self.own.and_then(|it| it.1.start).unwrap_or(usual)
+        self.tables().find_map(|it| it.start).unwrap_or(usual)
+    }
+
+    pub(crate) fn restarts_on_exit(&self) -> bool {
+        self.tables().rev().find_map(|it| it.restart_on_exit).unwrap_or(self.server.restart_on_exit)
     }
 
     fn arguments(&self) -> &'a [String] {
-        self.own.and_then(|it| it.1.arguments.as_ref()).unwrap_or(&self.server.arguments)
+        self.tables().rev().find_map(|it| it.arguments.as_ref()).unwrap_or(&self.server.arguments)
     }
 
     fn environment(&self) -> BTreeMap<&'a String, &'a String> {
-        let own = self.own.into_iter().flat_map(|it| &it.1.environment);
-        self.server.environment.iter().chain(own).collect()
+        self.server.environment.iter().chain(self.tables().flat_map(|it| &it.environment)).collect()
     }
 
     /// By their paths from `/`, which is the working directory.
     pub(crate) fn files(&self) -> BTreeMap<&'a str, &'a String> {
-        let own = self.own.into_iter().flat_map(|it| &it.1.files);
-        let all = self.server.files.iter().chain(own);
+        let all = self.server.files.iter().chain(self.tables().flat_map(|it| &it.files));
         all.map(|it| (it.0.trim_start_matches("./").trim_start_matches('/'), it.1)).collect()
     }
 

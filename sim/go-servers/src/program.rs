@@ -1,13 +1,16 @@
 //! A described system whose modules are ready to run.
 
+use crate::assertions;
 use crate::description::SystemFile;
-use crate::situations::AwaitedSituations;
 use labrpc::{NodeId, Time};
+use serde::{Deserialize, Serialize};
 use sim::internal::LockPlace;
 use sim::oracle::CheckInfo;
 use sim_streams::internal::{StreamHost, host_name};
-use sim_wasm::internal::{GuestMachine, ProgramProbes};
+use sim_wasm::internal::{GuestMachine, OutputReader, ProgramProbes};
 use sim_wasm::{GuestChannel, GuestModule, GuestSetup};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,13 +23,33 @@ pub(crate) struct ServerProgram {
 }
 
 pub(crate) struct BuiltPrograms {
-    /// By node.
-    pub(crate) servers: Vec<(GuestModule, ProgramProbes)>,
-    pub(crate) client: GuestModule,
+    /// By the paths of their packages, as the description has them.
+    pub(crate) servers: BTreeMap<PathBuf, BuiltProgram>,
+    pub(crate) client: BuiltProgram,
     /// Those of all servers.
     pub(crate) locks: Vec<LockPlace>,
     /// A hash of all that changes the run of a plan.
     pub(crate) identity: String,
+}
+
+pub(crate) struct BuiltProgram {
+    pub(crate) module: GuestModule,
+    pub(crate) facts: ProgramFacts,
+}
+
+/// What a build has learned from the source of a program.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct ProgramFacts {
+    /// A client has none.
+    pub(crate) probes: Option<ProgramProbes>,
+    /// See [`assertions::catalog`].
+    pub(crate) assertions: Option<BTreeSet<String>>,
+}
+
+impl ProgramFacts {
+    pub(crate) fn failpoints(&self) -> &[String] {
+        self.probes.as_ref().map_or(&[], |it| &it.failpoints)
+    }
 }
 
 impl ServerProgram {
@@ -38,12 +61,18 @@ impl ServerProgram {
         self.built.as_ref().expect("each command that makes runs builds the programs")
     }
 
+    /// The names of the user's situations, and the messages of the assertions.
+    pub(crate) fn situations(&self) -> BTreeSet<String> {
+        let programs = self.built.iter().flat_map(|it| it.servers.values().chain([&it.client]));
+        let assertions = programs.flat_map(|it| it.facts.assertions.iter().flatten());
+        self.file.situations.keys().chain(assertions).cloned().collect()
+    }
+
     pub(crate) fn machine(
         &self,
         streams: StreamHost,
-        situations: &Arc<AwaitedSituations>,
+        reader: Arc<dyn OutputReader>,
     ) -> GuestMachine {
-        let situations = situations.clone();
         GuestMachine {
             streams,
             hosts: self.servers().map(|it| (host_name(it), it)).collect(),
@@ -51,19 +80,29 @@ impl ServerProgram {
             has_typical_disk: !self.file.server.strict_disk,
             last_wall_time: Default::default(),
             earlier_starts: 0,
-            log_reader: Arc::new(move |line| situations.read(line)),
+            metadata: Default::default(),
+            reader,
+            control: None,
         }
     }
 }
 
-/// With frames as the channel, standard output is a part of the log.
-pub(crate) fn guest_setup(name: String, now: Time) -> GuestSetup {
-    GuestSetup {
-        name,
-        channel: GuestChannel::Frames,
-        wall_clock: now.since(Time::ZERO),
-        // Programs use the time as an id or a version.
-        wall_clock_step: Duration::from_micros(1),
-        ..GuestSetup::default()
+impl BuiltProgram {
+    /// With frames as the channel, standard output is a part of the log.
+    pub(crate) fn setup(&self, name: String, now: Time) -> GuestSetup {
+        GuestSetup {
+            name,
+            environment: self
+                .facts
+                .assertions
+                .iter()
+                .map(|_| assertions::output_variable())
+                .collect(),
+            channel: GuestChannel::Frames,
+            wall_clock: now.since(Time::ZERO),
+            // Programs use the time as an id or a version.
+            wall_clock_step: Duration::from_micros(1),
+            ..GuestSetup::default()
+        }
     }
 }

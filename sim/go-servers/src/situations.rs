@@ -1,26 +1,54 @@
-//! Notes which of the user's situations a run reaches, by reading the logs of its programs.
+//! Notes which situations a run reaches, by reading the logs and the assertions of its programs.
 
+use crate::assertions;
+use crate::program::ServerProgram;
 use labrpc::lock;
 use sim::internal::missed_situation;
 use sim::system::black_box::Referee;
+use sim_wasm::internal::OutputReader;
 use std::collections::BTreeMap;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
-/// The names and texts of the situations that no log has shown yet.
-pub(crate) struct AwaitedSituations(Mutex<BTreeMap<String, String>>);
+/// The situations that have not occurred yet. Each has the text that marks it in a log, unless it
+/// is an assertion.
+pub(crate) struct AwaitedSituations {
+    missing: Mutex<BTreeMap<String, Option<&'static str>>>,
+    referee: Arc<dyn Referee>,
+}
 
 impl AwaitedSituations {
-    pub(crate) fn new(all: &BTreeMap<String, String>) -> AwaitedSituations {
-        AwaitedSituations(Mutex::new(all.clone()))
+    pub(crate) fn new(program: &'static ServerProgram, referee: Arc<dyn Referee>) -> Self {
+        let text = |name: &String| program.file.situations.get(name).map(String::as_str);
+        let all = program.situations().into_iter().map(|name| (name.clone(), text(&name)));
+        AwaitedSituations { missing: Mutex::new(all.collect()), referee }
     }
 
-    pub(crate) fn read(&self, line: &str) {
-        lock(&self.0).retain(|_, text| !line.contains(&**text));
+    /// The reader for the program that reports call by this name.
+    pub(crate) fn reader(self: &Arc<Self>, program: String) -> Arc<dyn OutputReader> {
+        Arc::new(ProgramReader { situations: self.clone(), program })
     }
 
     /// Call this at the end of a run.
-    pub(crate) fn report(&self, referee: &dyn Referee) {
-        let missed = std::mem::take(&mut *lock(&self.0));
-        missed.keys().for_each(|name| referee.unreached(missed_situation(name)));
+    pub(crate) fn report(&self) {
+        let missed = std::mem::take(&mut *lock(&self.missing));
+        missed.keys().for_each(|name| self.referee.unreached(missed_situation(name)));
+    }
+}
+
+struct ProgramReader {
+    situations: Arc<AwaitedSituations>,
+    program: String,
+}
+
+impl OutputReader for ProgramReader {
+    fn read_log(&self, line: &str) {
+        lock(&self.situations.missing).retain(|_, text| !text.is_some_and(|it| line.contains(it)));
+    }
+
+    fn read_assertion(&self, record: &[u8]) {
+        let AwaitedSituations { missing, referee } = &*self.situations;
+        if let Some(message) = assertions::judge(record, &self.program, &**referee) {
+            lock(missing).remove(&message);
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! TCP and UDP between simulated nodes.
+//! TCP, UDP and Unix sockets between simulated nodes.
 //!
 //! The bytes of a stream travel in one-way messages, so each fault of the network applies. A lost
 //! message is a delay, and a partition is silence until a timeout. The machine of a killed process
@@ -20,6 +20,7 @@ mod segment;
 #[allow(missing_docs, reason = "only `internal` exports these items")]
 mod servers;
 mod timers;
+mod unix;
 
 /// For the packages of shardlab. These items may change in any release.
 #[doc(hidden)]
@@ -34,6 +35,7 @@ pub mod internal {
     pub use crate::servers::operation::{
         APPEND, DELETE, GET, MethodCall, MethodOutcome, PUT, STORE_CALLS, SWAP,
     };
+    pub use crate::servers::ready::ReadyWorkload;
     pub use crate::servers::workload::{ServerWorkload, host_name};
     pub use crate::servers::{plans, requests};
     pub use crate::timers::KeepAlive;

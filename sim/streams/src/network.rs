@@ -100,6 +100,8 @@ pub(crate) struct Kernels {
     pub(crate) addresses: Option<BTreeMap<NodeId, Ipv4Addr>>,
     /// How many UDP sockets the run has opened.
     pub(crate) datagram_sockets: usize,
+    /// Each name that a node has given to a Unix socket, in the order of time.
+    pub(crate) socket_names: Vec<(NodeId, String)>,
     dialled: BTreeMap<NodeId, u32>,
 }
 

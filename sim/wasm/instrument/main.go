@@ -35,7 +35,7 @@ type request struct {
 	Untouched []string
 	// The import path of the package probe.
 	Probe string
-	// If set, only these packages and those below them change, and only by delays before locks.
+	// If set, only these packages and those below them change, and only at locks and failpoints.
 	OnlyLocksOf []string
 }
 
@@ -49,6 +49,8 @@ type result struct {
 	// The file sites.go of the package probe.
 	Sites string
 	Locks []lockPlace
+	// The names that comments declare for gofail.
+	Failpoints []string
 }
 
 type program struct {
@@ -64,7 +66,7 @@ type program struct {
 
 func main() {
 	p := program{positions: token.NewFileSet(), sites: []string{""}, lockCounts: map[string]int{}}
-	p.Files, p.Locks = map[string]string{}, []lockPlace{}
+	p.Files, p.Locks, p.Failpoints = map[string]string{}, []lockPlace{}, []string{}
 	check(json.NewDecoder(os.Stdin).Decode(&p.request))
 	exports := map[string]string{}
 	for _, listed := range p.Packages {

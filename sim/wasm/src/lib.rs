@@ -21,7 +21,10 @@ mod module;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::go::{PROBE_PACKAGE, ProbeSetup, ProbedModule, ProgramProbes};
-    pub use crate::guest::{DATA_RACE, GuestEnd, GuestMachine, GuestProbes};
+    pub use crate::guest::{
+        ASSERTION_FILE, DATA_RACE, FailpointAction, FileMetadata, GuestEnd, GuestMachine,
+        GuestProbes, OutputReader, ProcessControl,
+    };
 }
 
 pub use go::{GUEST_PACKAGE, GoBuild};

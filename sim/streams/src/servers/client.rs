@@ -5,7 +5,7 @@ use super::operation::{APPEND, GET, MethodCall, MethodOutcome, PUT, STORE_CALLS,
 use super::workload::host_name;
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use labrpc::{Env, NodeId, lock};
+use labrpc::{Env, NodeId, Time, lock};
 use serde::Deserialize;
 use sim_model::system::black_box::BlackBoxClient;
 use std::sync::Arc;
@@ -37,20 +37,32 @@ pub trait MethodCaller: Send + Sync {
 }
 
 pub struct ServerClient {
-    load: Arc<ServerLoad>,
+    pub(super) load: Arc<ServerLoad>,
     caller: Arc<dyn MethodCaller>,
-    env: Env,
-    number: u32,
+    pub(super) env: Env,
+    pub(super) number: u32,
     /// The first of its hosts.
-    server: NodeId,
+    pub(super) server: NodeId,
+}
+
+/// A series of attempts, which must succeed soon after the faults have ended.
+pub(super) struct Attempts {
+    start: Time,
+    pub(super) limit: Duration,
+}
+
+/// What follows an attempt that has failed.
+pub(super) enum Retry {
+    Again,
+    /// A server is out of service, so nothing has to succeed.
+    Excused,
+    TooLate,
 }
 
 impl BlackBoxClient for ServerClient {
     fn execute<'a>(&'a mut self, op: &'a serde_json::Value) -> BoxFuture<'a, ()> {
         let op = MethodCall::deserialize(op).expect("the plan is valid");
-        let ServerLoad { referee, state, .. } = &*self.load;
-        if lock(state).pending_setup.is_some() {
-            referee.unreached("an operation is skipped, because the setup has not finished".into());
+        if !self.may_operate() {
             return Box::pin(async {});
         }
         Box::pin(async move { _ = self.call(&op).await })
@@ -68,17 +80,47 @@ impl ServerClient {
         ServerClient { load, caller, env, number, server: server.unwrap_or(NodeId(1)) }
     }
 
+    /// Returns false if the setup has not finished, and reports that an operation is skipped.
+    pub fn may_operate(&self) -> bool {
+        let ServerLoad { referee, state, .. } = &*self.load;
+        let is_set_up = lock(state).pending_setup.is_none();
+        if !is_set_up {
+            referee.unreached("an operation is skipped, because the setup has not finished".into());
+        }
+        is_set_up
+    }
+
+    pub(super) async fn ask(&self, op: &MethodCall, old: &[u8]) -> (MethodOutcome, Bytes) {
+        let mut members = self.load.members();
+        members.sort_by_key(|it| *it < self.server);
+        self.caller.ask(self.number, members.into_iter().map(host_name).collect(), op, old).await
+    }
+
     async fn call(&self, op: &MethodCall) -> Result<(), String> {
-        let ServerLoad { workload, referee, state, .. } = &*self.load;
+        let result = match self.load.workload.is_ready_method(&op.call) {
+            true => self.call_ready(op).await,
+            false => self.call_plain(op).await,
+        };
+        let state = &mut *lock(&self.load.state);
+        // The setup is not evidence that the workload has done anything.
+        let is_proof = result.is_ok() && state.pending_setup.is_none();
+        state.proven.extend(is_proof.then(|| op.call.clone()));
+        result
+    }
+
+    /// Calls a method of a store, or a custom one.
+    async fn call_plain(&self, op: &MethodCall) -> Result<(), String> {
+        let ServerLoad { referee, state, .. } = &*self.load;
         let old = lock(state).latest.get(&op.key).cloned().unwrap_or("none".into());
         let in_history = op.in_history(old.clone());
         match in_history.clone() {
             Some(call) => referee.invoked(self.number, call),
-            None => referee.began(self.number, format!("{} {} {}", op.call, op.key, op.value)),
+            None => {
+                let words = format!("{} {} {}", op.call, op.key, op.value);
+                referee.began(self.number, words.trim_end().into());
+            }
         }
-        let mut hosts = Vec::from_iter(workload.servers().map(host_name));
-        hosts.rotate_left(self.server.0 as usize - 1);
-        let (outcome, data) = self.caller.ask(self.number, hosts, op, &old).await;
+        let (outcome, data) = self.ask(op, &old).await;
         let result = match outcome {
             MethodOutcome::Negative if op.call == SWAP => Err("it did not swap".into()),
             MethodOutcome::Done | MethodOutcome::Negative => Ok(()),
@@ -95,9 +137,6 @@ impl ServerClient {
         }
         let state = &mut *lock(state);
         state.keys.extend(in_history.map(|_| op.key.clone()));
-        // The setup is not evidence that the workload has done anything.
-        let is_proof = result.is_ok() && state.pending_setup.is_none();
-        state.proven.extend(is_proof.then(|| op.call.clone()));
         if outcome == MethodOutcome::Done && [GET, PUT, SWAP].contains(&&*op.call) {
             let value = if op.call == GET { data } else { op.value.clone().into() };
             state.latest.insert(op.key.clone(), value);
@@ -105,32 +144,95 @@ impl ServerClient {
         result
     }
 
+    fn try_next_server(&mut self) {
+        self.server = NodeId(self.server.0 % self.load.workload.nodes + 1);
+    }
+
     /// The first step of a run. It calls each method of the setup until that succeeds.
     pub async fn set_up(mut self) {
         let load = self.load.clone();
         for name in &load.workload.setup {
+            lock(&load.state).pending_setup = Some(format!("`{name}` has not returned"));
             while let Err(why) = self.call(&MethodCall::new(name, 0, 0)).await {
                 lock(&load.state).pending_setup = Some(format!("`{name}` fails: {why}"));
-                self.server = NodeId(self.server.0 % load.workload.nodes + 1);
+                self.try_next_server();
                 self.env.sleep(PAUSE).await;
             }
         }
         lock(&load.state).pending_setup = None;
     }
 
+    /// Calls a method with the name of a server as its key, until that succeeds. Returns false if
+    /// it gives up, which is a violation unless some server is out of service.
+    pub async fn administer(&mut self, method: &str, subject: NodeId) -> bool {
+        let op = MethodCall { call: method.into(), key: host_name(subject), value: String::new() };
+        let calm_from = self.load.calm_from();
+        let mut attempts = self.begin_attempts();
+        self.server = subject;
+        loop {
+            self.try_next_server();
+            if self.env.now() < calm_from + PAUSE {
+                attempts = self.begin_attempts();
+            }
+            let Err(why) = self.call(&op).await else { return true };
+            match self.retry(&attempts).await {
+                Retry::Again => {}
+                Retry::Excused => return false,
+                Retry::TooLate => {
+                    let limit = attempts.limit;
+                    let detail = format!(
+                        "while no fault is active, `{method}` of {} fails for {limit:?}: {why}",
+                        op.key
+                    );
+                    self.load.referee.violate(self.load.checks.availability, detail);
+                    return false;
+                }
+            }
+        }
+    }
+
+    pub(super) fn begin_attempts(&self) -> Attempts {
+        Attempts { start: self.env.now(), limit: self.load.time_to_recover() }
+    }
+
+    /// Pauses after an attempt that has failed, if another one is due.
+    pub(super) async fn retry(&self, attempts: &Attempts) -> Retry {
+        let waited = self.env.now().since(attempts.start);
+        if waited >= FAILOVER
+            && let Some(server) = self.load.referee.server_out_of_service()
+        {
+            self.load.waive_availability(server);
+            return Retry::Excused;
+        } else if waited >= attempts.limit {
+            return Retry::TooLate;
+        }
+        self.env.sleep(PAUSE).await;
+        Retry::Again
+    }
+
+    /// The detail of a violation of `availability`.
+    pub(super) fn unavailable(&self, attempts: &Attempts, method: &str, why: &str) -> String {
+        format!(
+            "while no fault is active, `{method}` fails for {:?} at a client whose first host is \
+             {}: {why}",
+            attempts.limit,
+            host_name(self.server)
+        )
+    }
+
     /// Returns false if a server that is out of service excuses an unfinished setup.
     async fn await_setup(&self) -> Result<bool, String> {
-        let recovery = self.load.time_to_recover();
-        let start = self.env.now();
+        let attempts = self.begin_attempts();
         loop {
             let Some(why) = lock(&self.load.state).pending_setup.clone() else { return Ok(true) };
-            if let Some(server) = self.load.referee.server_out_of_service() {
-                self.load.waive_availability(server);
-                return Ok(false);
-            } else if self.env.now().since(start) >= recovery {
-                return Err(format!("the setup did not finish within {recovery:?}: {why}"));
+            match self.retry(&attempts).await {
+                Retry::Again => {}
+                Retry::Excused => return Ok(false),
+                Retry::TooLate => {
+                    let limit = attempts.limit;
+                    return Err(format!("the setup did not finish within {limit:?}: {why}"));
+                }
             }
-            self.env.sleep(PAUSE).await;
         }
     }
 
@@ -152,19 +254,21 @@ impl ServerClient {
         let ServerLoad { workload, state, .. } = &*load;
         let has = |name: &&str| workload.operations.contains_key(*name);
         let keys = lock(state).keys.clone();
-        for server in workload.servers().filter(|_| has(&GET)) {
+        for server in load.members() {
             self.server = server;
-            for key in &keys {
+            for key in keys.iter().filter(|_| has(&GET)) {
                 self.insist(&[GET], key, &mut values).await?;
             }
+            self.read_everything().await?;
         }
         // Otherwise a system could pass that refuses an operation, or all writes after a fault.
         let create = [PUT, APPEND].into_iter().find(has);
-        for server in workload.servers() {
+        for server in load.members() {
             self.server = server;
             for name in workload.operations.keys() {
-                let is_due = create.is_none() || STORE_CALLS.contains(&name.as_str());
-                if is_due || !lock(state).proven.contains(name) {
+                let is_standard =
+                    STORE_CALLS.contains(&name.as_str()) || workload.is_ready_method(name);
+                if create.is_none() || is_standard || !lock(state).proven.contains(name) {
                     let before =
                         create.into_iter().chain([GET]).filter(|it| name == SWAP && has(it));
                     self.insist(&Vec::from_iter(before.chain([&**name])), "k0", &mut values)
@@ -172,7 +276,7 @@ impl ServerClient {
                 }
             }
         }
-        self.server = NodeId(1);
+        self.server = load.members().first().copied().unwrap_or(NodeId(1));
         if has(&GET) {
             self.insist(&[GET], "k0", &mut values).await?;
         }
@@ -189,8 +293,7 @@ impl ServerClient {
         key: &str,
         values: &mut std::ops::RangeFrom<u64>,
     ) -> Result<(), String> {
-        let recovery = self.load.time_to_recover();
-        let start = self.env.now();
+        let attempts = self.begin_attempts();
         loop {
             let mut result = Ok(());
             for (name, value) in names.iter().zip(&mut *values) {
@@ -198,21 +301,11 @@ impl ServerClient {
                 result = self.call(&op).await.map_err(|why| (name, why));
             }
             let Err((name, why)) = result else { return Ok(()) };
-            let waited = self.env.now().since(start);
-            if waited >= FAILOVER
-                && let Some(server) = self.load.referee.server_out_of_service()
-            {
-                self.load.waive_availability(server);
-                return Ok(());
+            match self.retry(&attempts).await {
+                Retry::Again => {}
+                Retry::Excused => return Ok(()),
+                Retry::TooLate => return Err(self.unavailable(&attempts, name, &why)),
             }
-            if waited >= recovery {
-                return Err(format!(
-                    "while no fault is active, `{name}` fails for {recovery:?} at a client whose \
-                     first host is {}: {why}",
-                    host_name(self.server)
-                ));
-            }
-            self.env.sleep(PAUSE).await;
         }
     }
 }

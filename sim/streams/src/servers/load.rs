@@ -2,6 +2,7 @@
 
 use super::operation::{APPEND, GET, PUT};
 use super::plans;
+use super::ready::{self, ReadyState};
 use super::workload::ServerWorkload;
 use crate::host::StreamNetwork;
 use crate::network::FaultChances;
@@ -50,6 +51,9 @@ pub(super) struct LoadState {
     pub(super) keys: BTreeSet<String>,
     /// Why the setup has not finished yet.
     pub(super) pending_setup: Option<String>,
+    pub(super) ready: ReadyState,
+    /// The servers that have left the cluster for good.
+    removed: BTreeSet<NodeId>,
     is_availability_waived: bool,
 }
 
@@ -97,6 +101,28 @@ impl ServerLoad {
         })
     }
 
+    /// Says whether clients should use this server.
+    pub fn set_member(&self, server: NodeId, is_member: bool) {
+        let removed = &mut lock(&self.state).removed;
+        removed.remove(&server);
+        removed.extend((!is_member).then_some(server));
+    }
+
+    pub(super) fn members(&self) -> Vec<NodeId> {
+        let removed = &lock(&self.state).removed;
+        self.workload.servers().filter(|it| !removed.contains(it)).collect()
+    }
+
+    /// The time by which all faults have ended.
+    pub(super) fn calm_from(&self) -> Time {
+        let end = self.workload.start.0 + self.workload.duration.0;
+        Time::ZERO + plans::end_of_faults(&self.plan).0.max(end)
+    }
+
+    pub(super) fn is_undisturbed(&self) -> bool {
+        plans::is_undisturbed(&self.workload, &self.plan)
+    }
+
     /// How long the last client retries an operation, if it begins now.
     pub(super) fn time_to_recover(&self) -> Duration {
         // After a long outage, TCP itself may wait for a long time before it tries again.
@@ -108,7 +134,11 @@ impl ServerLoad {
     pub(super) fn has_written(&self) -> bool {
         let creates = |name: &String| [PUT, APPEND].contains(&name.as_str());
         let is_store = self.workload.operations.keys().any(creates);
-        lock(&self.state).proven.iter().any(|it| if is_store { creates(it) } else { it != GET })
+        let only_reads = |name: &String| {
+            name == GET || (self.workload.is_ready_method(name) && ready::READS.contains(&&**name))
+        };
+        let writes = |name: &String| if is_store { creates(name) } else { !only_reads(name) };
+        lock(&self.state).proven.iter().any(writes)
     }
 
     pub(super) fn waive_availability(&self, server: NodeId) {
@@ -125,7 +155,7 @@ impl ServerLoad {
             Some(it) => format!("{it} exchanged no data with another server after {start}"),
             None => return,
         };
-        match plans::is_undisturbed(&self.workload, &self.plan) {
+        match self.is_undisturbed() {
             true => self.referee.violate(self.checks.real_work, idleness),
             false => self.referee.unreached(idleness),
         }
@@ -159,6 +189,7 @@ impl RunChecker for NetworkWatcher {
         if let Observed::Delivered { packet } = seen
             && packet.from.max(packet.to).0 <= self.servers
             && now >= self.load_time.start
+            && !lock(&self.loners).is_empty()
             && self.network.carries_data(packet)
         {
             lock(&self.loners).retain(|it| ![packet.from, packet.to].contains(it));

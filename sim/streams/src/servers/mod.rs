@@ -2,8 +2,10 @@
 //! history. The caller starts the servers, and executes the calls of the user's client.
 
 pub(crate) mod client;
+mod fencing;
 pub(crate) mod load;
 pub(crate) mod operation;
 pub mod plans;
+pub(crate) mod ready;
 pub mod requests;
 pub(crate) mod workload;

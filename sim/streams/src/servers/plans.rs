@@ -6,7 +6,7 @@ use labrpc::Rng;
 use labrpc::settings::{CONNECTION_RESETS, LINUX_TCP, NAME_FAILURES};
 use labrpc::sim::{DurationRange, RunLimits, SimDuration};
 use serde::Deserialize;
-use sim_model::plan::{Action, Client, KvOp, Op, Plan, Selector};
+use sim_model::plan::{Action, Client, KvOp, Op, Plan, Selector, Step};
 use sim_scenarios::internal::{FaultKind, FaultProfile, SystemShape};
 use sim_scenarios::{PlanBuilder, Scenario};
 
@@ -24,6 +24,12 @@ pub fn scenarios(load: &ServerWorkload, about_swarm: &'static str) -> Vec<Scenar
         all.push(Scenario::swarm(DISK_SWARM, "Let disks fail in one way for each run.", empty));
     }
     all
+}
+
+/// Whether some system can have a scenario of this name.
+pub fn is_built_in(name: &str) -> bool {
+    [NO_FAULTS, SWARM, DISK_SWARM].contains(&name)
+        || FaultKind::ALL.iter().any(|it| it.name() == name)
 }
 
 /// In the order of the table, so that plans do not depend on the order of the user's list.
@@ -73,12 +79,26 @@ pub fn draw(load: &ServerWorkload, scenario: &str, seed: u64) -> Plan {
     let end = SimDuration::millis((load.start.0 + load.duration.0).as_millis() as u64);
     profile.add_kinds(&mut plan, &mut rng, &kinds, load.start..end);
     // The final phase waits for the last action, but cannot end a stall.
-    let stalls = plan.faults.iter().filter_map(|fault| match fault.action {
+    let end = ends_of_stalls(&plan).fold(end, SimDuration::max);
+    plan.sleep(end);
+    plan
+}
+
+fn ends_of_stalls(plan: &Plan) -> impl Iterator<Item = SimDuration> {
+    plan.faults.iter().filter_map(|fault| match fault.action {
         Action::StallDisk { span, .. } => Some(SimDuration(fault.at.0 + span.0)),
         _ => None,
+    })
+}
+
+/// A fault that no action ends lasts until the final phase, which follows the script.
+pub(crate) fn end_of_faults(plan: &Plan) -> SimDuration {
+    let sleeps = plan.script.iter().filter_map(|step| match step {
+        Step::Sleep(span) => Some(span.0),
+        _ => None,
     });
-    plan.sleep(stalls.fold(end, SimDuration::max));
-    plan
+    let actions = plan.faults.iter().map(|fault| fault.at);
+    actions.chain(ends_of_stalls(plan)).fold(SimDuration(sleeps.sum()), SimDuration::max)
 }
 
 /// Checks a plan from a file. `operations` says where the user names the operations.
@@ -122,7 +142,11 @@ fn clients(load: &ServerWorkload, rng: &mut Rng, is_swarm: bool) -> Vec<Client> 
     let mut values = 1..;
     Vec::from_iter((0..load.clients).map(|nth| {
         let ops = (0..count).zip(&mut values).map(|(_, value)| {
-            let op = MethodCall::new(rng.pick(&names).as_str(), rng.below(keys), value);
+            let mut op = MethodCall::new(rng.pick(&names).as_str(), rng.below(keys), value);
+            if load.is_ready_method(&op.call) {
+                // Their checkers number the values during the run.
+                op.value.clear();
+            }
             // Half of the operations follow the previous one at once.
             let after = SimDuration::micros(rng.below(2) * rng.below(4 * pause));
             Op::Kv { after, op: KvOp::Custom(serde_json::json!(op)) }

@@ -1,5 +1,6 @@
 //! What the plans and the clients of a system depend on.
 
+use super::ready::ReadyWorkload;
 use labrpc::NodeId;
 use labrpc::sim::SimDuration;
 use sim_scenarios::internal::FaultKind;
@@ -21,6 +22,8 @@ pub struct ServerWorkload {
     pub strict_disk: bool,
     /// With their weights.
     pub operations: BTreeMap<String, u32>,
+    /// The workloads whose methods have a fixed meaning, besides those of a store.
+    pub ready: Vec<ReadyWorkload>,
     /// The operations that must succeed before any other.
     pub setup: Vec<String>,
     /// The operations that end a run.
@@ -36,5 +39,10 @@ pub struct ServerWorkload {
 impl ServerWorkload {
     pub fn servers(&self) -> impl Iterator<Item = NodeId> + use<> {
         (1..=self.nodes).map(NodeId)
+    }
+
+    /// Whether a method belongs to one of the ready workloads.
+    pub fn is_ready_method(&self, name: &str) -> bool {
+        self.ready.iter().any(|it| it.methods().contains(&name))
     }
 }

@@ -1,5 +1,6 @@
 //! Probes for a Go program that knows nothing of them, such as a Maelstrom node.
 
+use super::probes::Instrumented;
 use super::{GoBuild, PROBE_PACKAGE, ProbeSetup, ProbedModule, succeeded};
 use crate::guest::GuestProbes;
 use serde::{Deserialize, Serialize};
@@ -20,6 +21,8 @@ pub struct ProgramProbes {
     import_path: String,
     prefix: String,
     locks: Vec<LockPlace>,
+    /// The names that comments declare for gofail, in the packages with delays.
+    pub failpoints: Vec<String>,
 }
 
 impl GoBuild {
@@ -39,6 +42,31 @@ impl GoBuild {
     #[doc(hidden)]
     pub fn embedded_files(&self) -> Result<Vec<PathBuf>, String> {
         Ok(self.ask("{{range .EmbedFiles}}{{.}}\n{{end}}")?.lines().map(PathBuf::from).collect())
+    }
+
+    /// The text of each file in the packages of the program that import `package`. The list is
+    /// empty unless the program also contains `backend`.
+    ///
+    /// # Errors
+    /// As for [`import_path`](Self::import_path).
+    #[doc(hidden)]
+    pub fn sources_that_import(&self, package: &str, backend: &str) -> Result<Vec<String>, String> {
+        let template = format!(
+            "{{{{.ImportPath}}}}\n{{{{$it := .}}}}{{{{range .Imports}}}}{{{{if eq . {package:?}}}}}\
+             {{{{range $it.GoFiles}}}}{{{{$it.Dir}}}}/{{{{.}}}}\n{{{{end}}}}{{{{end}}}}{{{{end}}}}"
+        );
+        let (mut go, _scratch) = self.with_overlay("list")?;
+        let listed = self.output(go.args(["-e", "-deps", "-f", &template]).args(&self.package))?;
+        let listed = String::from_utf8_lossy(&listed.stdout);
+        if !listed.lines().any(|it| it == backend) {
+            return Ok(Vec::new());
+        }
+        let replaced = self.replaced_texts(&self.toolchain()?)?;
+        let read = |file: &Path| match replaced.get(file) {
+            Some(Some(text)) => Ok(text.clone()),
+            _ => std::fs::read_to_string(file).map_err(|why| self.refusal(why)),
+        };
+        listed.lines().map(Path::new).filter(|it| it.is_absolute()).map(read).collect()
     }
 
     fn ask(&self, template: &str) -> Result<String, String> {
@@ -68,15 +96,16 @@ impl GoBuild {
         // Go has this name for a main package that consists of the named files.
         let mut own = vec![import_path.clone(), "command-line-arguments".into()];
         own.extend(self.ask_with("-deps", LOCAL_MODULE)?.lines().map(String::from));
-        let locks = match packages.unwrap_or(&own) {
-            [] => Vec::new(),
+        let Instrumented { locks, failpoints, .. } = match packages.unwrap_or(&own) {
+            [] => Instrumented::default(),
             packages => self.add_delays(packages)?,
         };
         let (directory, here) =
             (Path::new(&directory), std::env::current_dir().unwrap_or_default());
         let prefix =
             directory.strip_prefix(here).unwrap_or(directory).join("").display().to_string();
-        Ok((self.run()?, ProgramProbes { import_path: import_path + "/", prefix, locks }))
+        let import_path = import_path + "/";
+        Ok((self.run()?, ProgramProbes { import_path, prefix, locks, failpoints }))
     }
 
     /// Builds the main package in the directory, and instruments all but the files `untouched`.
@@ -108,7 +137,8 @@ impl GoBuild {
         };
         let ProbedModule { module, locks } = self.run_with_probes(&setup)?;
         let locks = locks.map_err(|why| without + &why)?;
-        Ok((module, ProgramProbes { import_path: import_path + "/", prefix, locks }))
+        let import_path = import_path + "/";
+        Ok((module, ProgramProbes { import_path, prefix, locks, failpoints: Vec::new() }))
     }
 }
 

@@ -11,10 +11,14 @@ use std::path::{Path, PathBuf};
 const ADDED: &[(&str, &str)] = &[
     ("syscall/shardlab.go", include_str!("../../posix/syscall.go.in")),
     ("syscall/shardlab_calls.go", include_str!("../../posix/calls.go.in")),
+    ("syscall/shardlab_metadata.go", include_str!("../../posix/metadata.go.in")),
+    ("syscall/shardlab_mmap.go", include_str!("../../posix/mmap.go.in")),
+    ("os/signal/shardlab.go", include_str!("../../posix/signal.go.in")),
     ("os/shardlab.go", include_str!("../../posix/os.go.in")),
     ("internal/poll/shardlab.go", include_str!("../../posix/poll.go.in")),
     ("net/shardlab.go", include_str!("../../posix/net.go.in")),
     ("net/shardlab_udp.go", include_str!("../../posix/udp.go.in")),
+    ("net/shardlab_unixsock.go", include_str!("../../posix/unixsock.go.in")),
 ];
 
 const OPTIONS_SUCCEED: Patch =
@@ -22,8 +26,16 @@ const OPTIONS_SUCCEED: Patch =
 const OWN_KEEP_ALIVE: Patch = ("func setKeepAlive", "func wasiSetKeepAlive");
 
 const PATCHES: &[(&str, &[Patch])] = &[
-    // No signal arrives, and the loop that waits for one would never let the program rest.
-    ("os/signal/signal_unix.go", &[("watchSignalLoop = loop", "")]),
+    // Go's own loop that waits for signals would never let the program rest.
+    (
+        "os/signal/signal_unix.go",
+        &[
+            ("watchSignalLoop = loop", ""),
+            ("func enableSignal(", "func _("),
+            ("func ignoreSignal(", "func _("),
+            ("func signalIgnored(", "func _("),
+        ],
+    ),
     ("os/signal/signal.go", &[("\tsignalWaitUntilIdle()", "")]),
     (
         "syscall/syscall_wasip1.go",
@@ -33,6 +45,7 @@ const PATCHES: &[(&str, &[Patch])] = &[
             ("type Rusage struct", "type _ struct"),
             ("func Getpid(", "func _("),
             ("func Getrlimit(", "func _("),
+            ("func Umask(", "func _("),
             ("func Syscall(", "func _("),
             ("func Syscall6(", "func _("),
             ("func RawSyscall(", "func _("),
@@ -56,6 +69,10 @@ const PATCHES: &[(&str, &[Patch])] = &[
         "syscall/fs_wasip1.go",
         &[
             ("func Fsync(", "func wasiFsync("),
+            ("func Open(", "func wasiOpen("),
+            ("func Mkdir(", "func wasiMkdir("),
+            ("func Chmod(", "func _("),
+            ("func Fchmod(", "func _("),
             // The host fills in the start of `Stat_t`, and `completeStatus` the rest.
             ("\tSize     uint64", "\tSize int64"),
             ("\tMode int\n", "\tMode uint32; Atim, Mtim, Ctim Timespec\n"),
@@ -78,6 +95,11 @@ const PATCHES: &[(&str, &[Patch])] = &[
     ),
     ("net/tcpsockopt_stub.go", &[OPTIONS_SUCCEED, OWN_KEEP_ALIVE]),
     ("os/file_open_wasip1.go", &[]),
+    (
+        "os/stat_wasip1.go",
+        &[("\tfs.modTime =", "\tdefer shardlabSetPermissions(fs); fs.modTime =")],
+    ),
+    ("os/pipe_wasm.go", &[("syscall.ENOSYS", "syscall.ShardlabUnsupported(\"os.Pipe\")")]),
     ("os/executable.go", &[("return executable()", "return shardlabExecutable()")]),
 ];
 

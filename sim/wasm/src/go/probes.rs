@@ -44,12 +44,14 @@ pub struct ProbedModule {
     pub locks: Result<Vec<LockPlace>, String>,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, Default)]
 #[serde(rename_all = "PascalCase")]
-struct Instrumented {
+pub(super) struct Instrumented {
     files: BTreeMap<PathBuf, String>,
+    /// The file `sites.go`.
     sites: String,
-    locks: Vec<LockPlace>,
+    pub(super) locks: Vec<LockPlace>,
+    pub(super) failpoints: Vec<String>,
 }
 
 enum ProbeFailure {
@@ -91,29 +93,29 @@ impl GoBuild {
         let tags = toolchain.tags_with("shardlab_probes");
         let untouched = [&setup.untouched[..], std::slice::from_ref(&setup.directory)].concat();
         let request = json!({ "Probe": setup.import_path });
-        let (sites, locks) = build.instrument(&[&tags], &untouched, request)?;
+        let Instrumented { sites, locks, .. } = build.instrument(&[&tags], &untouched, request)?;
         build.overlay.insert(setup.directory.join("sites.go"), Some(sites));
         Ok(ProbedModule { module: build.run_with(&[&tags])?, locks: Ok(locks) })
     }
 
-    /// Lets the packages whose import paths begin like this wait before their locks, and adds no
-    /// other probe. The build must be one [`with_sockets`](Self::with_sockets).
-    pub(super) fn add_delays(&mut self, packages: &[String]) -> Result<Vec<LockPlace>, String> {
+    /// Lets the packages whose import paths begin like this wait before their locks and stop at
+    /// their failpoints. The build must be one [`with_sockets`](Self::with_sockets).
+    pub(super) fn add_delays(&mut self, packages: &[String]) -> Result<Instrumented, String> {
         let request = json!({ "Probe": "syscall", "OnlyLocksOf": packages });
         match self.instrument(&[], &[], request) {
-            Ok((_, locks)) => Ok(locks),
+            Ok(instrumented) => Ok(instrumented),
             Err(ProbeFailure::Program(errors)) => Err(errors),
             Err(ProbeFailure::Probes(why)) => Err(self.refusal(format!("at its locks: {why}"))),
         }
     }
 
-    /// Adds the edited files to the overlay. Returns the file `sites.go` and the locks.
+    /// Moves the edited files to the overlay, and returns the rest of the result.
     fn instrument(
         &mut self,
         flags: &[&str],
         untouched: &[PathBuf],
         mut request: Value,
-    ) -> Result<(String, Vec<LockPlace>), ProbeFailure> {
+    ) -> Result<Instrumented, ProbeFailure> {
         let (root, toolchain) = (self.root()?, self.toolchain()?);
         let mut untouched = Vec::from_iter(untouched.iter().map(|it| root.join(it)));
         untouched.push(toolchain.gomodcache.clone());
@@ -123,12 +125,12 @@ impl GoBuild {
         let own = Some(toolchain.goroot.join("bin/go")).filter(|it| it.exists());
         let mut go = Command::new(own.unwrap_or("go".into()));
         go.env("GOROOT", &toolchain.goroot).env("GOTOOLCHAIN", "local");
-        let Instrumented { files, sites, locks } = run_instrumenter(go, &request)?;
-        for (file, text) in files {
+        let mut result = run_instrumenter(go, &request)?;
+        for (file, text) in std::mem::take(&mut result.files) {
             self.overlay.remove(&file);
             self.overlay.insert(file.strip_prefix(&root).unwrap_or(&file).into(), Some(text));
         }
-        Ok((sites, locks))
+        Ok(result)
     }
 
     /// Compiles all packages of the program, and describes them.

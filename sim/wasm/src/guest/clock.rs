@@ -9,7 +9,7 @@ use std::time::Duration;
 
 const WALL_CLOCK: u32 = 0;
 /// 2026-01-01 in Unix time.
-const EPOCH: Duration = Duration::from_secs(1_767_225_600);
+pub(super) const EPOCH: Duration = Duration::from_secs(1_767_225_600);
 /// The monotonic clock at the start. Go refuses a clock that shows 0.
 const UPTIME: u64 = 1_000_000_000;
 /// A guest that reads a clock this often without a wait seems to wait for the clock itself.
@@ -66,6 +66,11 @@ impl GuestClock {
             self.last_wall_time.store(self.wall + self.elapsed(), Relaxed);
         }
         self.shown(clock)
+    }
+
+    /// What the wall clock shows. This is not a reading, so it moves no clock.
+    pub fn wall_time(&self) -> u64 {
+        self.shown(WALL_CLOCK)
     }
 
     fn elapsed(&self) -> u64 {

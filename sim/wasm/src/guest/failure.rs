@@ -50,6 +50,8 @@ pub enum GuestStop {
     /// With the limit in MiB.
     LongMessage(usize),
     Refused(GuestFailure),
+    /// With its name.
+    Failpoint(String),
 }
 
 impl fmt::Display for GuestStop {
@@ -111,6 +113,9 @@ pub fn explain(name: &str, error: Option<Error>, words: LastWords) -> GuestFailu
         }
         (Ok(GuestStop::LongMessage(limit)), ..) => {
             (MEMORY_LIMIT, format!("wrote over {limit} MiB without ending its message"))
+        }
+        (Ok(GuestStop::Failpoint(name)), ..) => {
+            (panic, format!("is killed at the failpoint {name}"))
         }
         (_, Some(Trap::OutOfFuel), _) => (ENDLESS_LOOP, format!("computes without an end{stack}")),
         (_, Some(Trap::StackOverflow), _) => (MEMORY_LIMIT, format!("overflows its stack{stack}")),

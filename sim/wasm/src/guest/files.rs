@@ -1,14 +1,16 @@
 //! The open files of a guest, on the simulated disk. The whole guest waits for each write.
 
+use super::machine::GuestMachine;
 use super::mappings::FileMapping;
 use super::memory::{Errno, WasiResult};
+use super::metadata::FileMetadata;
 use labrpc::{BlockingDisk, Disk, Env};
 use std::collections::BTreeMap;
 
 /// The descriptor of `/`.
 pub const ROOT: u32 = 3;
 const DESCRIPTORS: std::ops::Range<u32> = 5..1024;
-const PAGE: u64 = 4096;
+pub(super) const PAGE: u64 = 4096;
 /// A file that is removed while it is open gets this prefix, to which no path leads.
 pub const ORPHAN: &str = "../";
 
@@ -45,8 +47,9 @@ pub struct GuestFiles {
     pub(super) mappings: Vec<FileMapping>,
     /// See [`note_change`](Self::note_change).
     pub unmapped_change: Option<(String, u64, Option<Vec<u8>>)>,
-    /// For the names that took part in a renaming. Any other inode is a hash of the name.
-    pub inodes: BTreeMap<String, u64>,
+    pub(super) metadata: FileMetadata,
+    /// The inodes that the current call has modified.
+    pub(super) unstamped: Vec<u64>,
     has_typical_disk: bool,
     /// The simulated disk is in the memory of the host.
     capacity: u64,
@@ -63,22 +66,21 @@ pub fn file_type(name: &str) -> u64 {
 }
 
 impl GuestFiles {
-    pub fn new(env: &Env, capacity: u64, has_typical_disk: bool) -> GuestFiles {
+    pub fn new(env: &Env, capacity: u64, machine: Option<&GuestMachine>) -> GuestFiles {
+        // In a plan from release 0.1.3, a restart forgets which inodes were renamed.
+        let lasting = machine.filter(|_| env.disk().has_directories());
         GuestFiles {
             disk: env.disk(),
             instant: env.blocking_disk(),
             open: BTreeMap::from([(ROOT, OpenEntry::default())]),
             mappings: Vec::new(),
             unmapped_change: None,
-            inodes: BTreeMap::new(),
-            has_typical_disk,
+            metadata: lasting.map(|it| it.metadata.clone()).unwrap_or_default(),
+            unstamped: Vec::new(),
+            has_typical_disk: machine.is_some_and(|it| it.has_typical_disk),
             capacity,
             room: 0,
         }
-    }
-
-    pub fn inode(&self, name: &str) -> u64 {
-        self.inodes.get(name).copied().unwrap_or(xxhash_rust::xxh3::xxh3_64(name.as_bytes()))
     }
 
     pub fn get(&mut self, descriptor: u32) -> WasiResult<&mut OpenEntry> {
@@ -104,11 +106,6 @@ impl GuestFiles {
 
     pub fn size(&self, name: &str) -> WasiResult<u64> {
         Ok(if is_directory(name) { 0 } else { self.instant.open(name)?.size()? })
-    }
-
-    /// The structure `filestat`, without times.
-    pub fn status(&self, name: &str) -> WasiResult<[u64; 8]> {
-        Ok([1, self.inode(name), file_type(name), 1, self.size(name)?, 0, 0, 0])
     }
 
     /// Without an offset, reads at the position of the descriptor, and advances it.
@@ -149,6 +146,7 @@ impl GuestFiles {
             false => self.disk.write_at(&name, at, bytes.to_vec()).await.map(|()| bytes.len())?,
         };
         self.note_change(&name, at, Some(&bytes[..len]));
+        self.note_modification(&name);
         let entry = self.get(file)?;
         entry.position = if offset.is_none() { at + len as u64 } else { entry.position };
         if entry.syncs {
@@ -200,6 +198,7 @@ impl GuestFiles {
     pub async fn truncate(&mut self, name: &str, size: u64) -> WasiResult {
         let shrinks = size < self.size(name)?;
         self.disk.truncate(name, size).await?;
+        self.note_modification(name);
         if shrinks {
             self.note_change(name, size, None);
         }
@@ -239,7 +238,13 @@ impl GuestFiles {
     }
 
     pub fn sync(&self, file: u32) -> impl Future<Output = WasiResult> + use<> {
-        let name = self.name(file).map(String::from);
+        self.sync_name(self.name(file).map(String::from))
+    }
+
+    pub(super) fn sync_name(
+        &self,
+        name: WasiResult<String>,
+    ) -> impl Future<Output = WasiResult> + use<> {
         let disk = self.disk.clone();
         // A flat disk has no journal, so it imitates one by syncing all names with each file.
         let syncs_names = self.has_typical_disk && !disk.has_directories();

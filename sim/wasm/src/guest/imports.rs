@@ -5,8 +5,8 @@ use super::files::{DEVICE, ROOT, file_type};
 use super::memory::{Errno, GuestMemory, WasiResult};
 use super::paths::APPEND;
 use super::sockets::SOCKET;
-use super::streams::device;
-use super::{GuestHost, machine, probes};
+use super::streams::{ASSERTIONS, device};
+use super::{GuestHost, control, machine, probes};
 use labrpc::Time;
 use rand::RngCore;
 use wasmtime::{Caller, ExternType, InstancePre, Linker, Module, Result, Val};
@@ -53,6 +53,7 @@ fn linker(module: &Module) -> Result<Linker<GuestHost>> {
         machine::define_process,
         machine::define_sockets,
         machine::define_files,
+        control::define_control,
     ];
     groups.iter().try_for_each(|define| define(&mut linker))?;
     Ok(linker)
@@ -112,6 +113,7 @@ macro_rules! define {
                         outcome.map_err(CallFailure::Errno)
                     };
                     let outcome = outcome.await;
+                    $host.files.stamp(|| $host.clock.wall_time());
                     let refreshed = $host.files.refresh_mappings($memory);
                     let outcome = refreshed.map_err(CallFailure::Stop).and(outcome);
                     let (touched, now) = ($memory.touched, $host.env.now());
@@ -165,14 +167,21 @@ fn process(linker: &mut Linker<GuestHost>) -> Result<()> {
 fn transfers(linker: &mut Linker<GuestHost>) -> Result<()> {
     define! { linker, WASI, host, memory;
         fd_read(file: u32, list: u32, count: u32, out: u32) {
+            if !host.sockets.has(file) {
+                host.files.write_back(memory);
+            }
             let len = host.read(file, memory.buffer(list, count)?).await?;
             memory.put_size(out, len)
         }
         fd_pread(file: u32, list: u32, count: u32, offset: u64, out: u32) {
+            host.files.write_back(memory);
             let len = host.files.read(file, Some(offset), memory.buffer(list, count)?)?;
             memory.put_size(out, len)
         }
         fd_write(file: u32, list: u32, count: u32, out: u32) {
+            if !host.streams.has(file) {
+                host.files.write_back(memory);
+            }
             let bytes = memory.buffer(list, count)?;
             let mut len = bytes.len();
             if host.streams.has(file) {
@@ -189,6 +198,7 @@ fn transfers(linker: &mut Linker<GuestHost>) -> Result<()> {
             memory.put_size(out, len)
         }
         fd_pwrite(file: u32, list: u32, count: u32, offset: u64, out: u32) {
+            host.files.write_back(memory);
             let bytes = memory.buffer(list, count)?;
             let len = host.files.write(file, Some(offset), bytes).await?;
             memory.put_size(out, len)
@@ -198,9 +208,12 @@ fn transfers(linker: &mut Linker<GuestHost>) -> Result<()> {
             entries.truncate(room as usize);
             memory.put(at, &entries).and_then(|()| memory.put_size(out, entries.len()))
         }
-        fd_sync(file: u32) { host.files.sync(file).await }
-        fd_datasync(file: u32) { host.files.sync(file).await }
-        fd_filestat_set_size(file: u32, size: u64) { host.files.resize(file, size).await }
+        fd_sync(file: u32) { host.sync(memory, file).await }
+        fd_datasync(file: u32) { host.sync(memory, file).await }
+        fd_filestat_set_size(file: u32, size: u64) {
+            host.files.write_back(memory);
+            if file == ASSERTIONS { Ok(()) } else { host.files.resize(file, size).await }
+        }
     }
     Ok(())
 }
@@ -208,6 +221,7 @@ fn transfers(linker: &mut Linker<GuestHost>) -> Result<()> {
 fn descriptors(linker: &mut Linker<GuestHost>) -> Result<()> {
     define! { linker, WASI, host, memory;
         fd_close(file: u32) {
+            host.files.write_back(memory);
             match host.streams.has(file) {
                 true => Ok(()),
                 false => host.sockets.close(file).or_else(|_| host.files.close(file)),
@@ -252,6 +266,7 @@ fn paths(linker: &mut Linker<GuestHost>) -> Result<()> {
             base: u32, _links: u32, at: u32, len: u32, how: u32, rights: u64, _inherited: u64,
             flags: u32, out: u32
         ) {
+            host.files.write_back(memory);
             let path = memory.slice(at, len)?;
             let file = match device(path).filter(|_| base == ROOT) {
                 Some(device) => device,
@@ -266,6 +281,22 @@ fn paths(linker: &mut Linker<GuestHost>) -> Result<()> {
             let name = host.files.find(&host.files.resolve(base, memory.slice(at, len)?)?)?;
             memory.put_words(out, host.files.status(&name)?)
         }
+        path_filestat_set_times(
+            base: u32, _links: u32, at: u32, len: u32, accessed: u64, modified: u64, which: u32
+        ) {
+            if !host.files.disk.has_directories() {
+                return Err(host.refuse("file times").into());
+            }
+            let name = host.files.find(&host.files.resolve(base, memory.slice(at, len)?)?)?;
+            // Each time has two bits. The first selects the argument, and the second the clock.
+            let now = host.clock.wall_time();
+            let chosen = |time, bits: u32| [None, Some(time), Some(now), None][bits as usize % 4];
+            host.files.metadata.change(host.files.metadata.number(&name), |it| {
+                it.accessed = chosen(accessed, which).or(it.accessed);
+                it.modified = chosen(modified, which >> 2).or(it.modified);
+            });
+            Ok(())
+        }
         path_create_directory(base: u32, at: u32, len: u32) {
             host.files.create_directory(host.files.resolve(base, memory.slice(at, len)?)?).await
         }
@@ -273,9 +304,11 @@ fn paths(linker: &mut Linker<GuestHost>) -> Result<()> {
             host.files.remove(host.files.resolve(base, memory.slice(at, len)?)?, true).await
         }
         path_unlink_file(base: u32, at: u32, len: u32) {
+            host.files.write_back(memory);
             host.files.remove(host.files.resolve(base, memory.slice(at, len)?)?, false).await
         }
         path_rename(base: u32, at: u32, len: u32, new_base: u32, new_at: u32, new_len: u32) {
+            host.files.write_back(memory);
             let from = host.files.resolve(base, memory.slice(at, len)?)?;
             let to = host.files.resolve(new_base, memory.slice(new_at, new_len)?)?;
             host.files.rename(from, to).await
@@ -296,6 +329,12 @@ impl GuestHost {
         }
         self.wait(Time::NEVER, |host, context| host.streams.input.is_ready(context)).await;
         Ok(self.streams.input.read(into))
+    }
+
+    async fn sync(&mut self, memory: &mut GuestMemory<'_>, file: u32) -> WasiResult {
+        let name = self.files.name(file)?.to_owned();
+        self.files.prepare_sync(memory, &name)?;
+        self.files.sync(file).await
     }
 
     fn type_and_flags(&mut self, file: u32) -> WasiResult<(u64, u32)> {

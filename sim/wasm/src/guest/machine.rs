@@ -1,10 +1,11 @@
 //! What an ordinary server needs beyond WASI: sockets, names, locks, mappings, and a sync for which
 //! only one goroutine waits. The Go files in `posix` import these functions.
 
-use super::GuestHost;
+use super::files::ROOT;
 use super::imports::{CallFailure, OWN, WASI, define};
-use super::memory::{Errno, WasiResult};
+use super::memory::{Errno, GuestMemory, WasiResult};
 use super::sockets::Pollable;
+use super::{FileMetadata, GuestHost, OutputReader, ProcessControl};
 use labrpc::{NodeId, Time};
 use sim_streams::internal::{Ipv4Addr, SocketAddrV4, StreamHost};
 use std::sync::Arc;
@@ -28,11 +29,13 @@ pub struct GuestMachine {
     pub last_wall_time: Arc<AtomicU64>,
     /// How often the program has run before in this boot.
     pub earlier_starts: u32,
-    /// Gets each line that the program prints.
-    pub log_reader: LogReader,
+    /// The times and modes of its files, which outlive each boot.
+    pub metadata: FileMetadata,
+    /// Follows the output of the program.
+    pub reader: Arc<dyn OutputReader>,
+    /// `None` if the run has neither signals nor failpoints.
+    pub control: Option<ProcessControl>,
 }
-
-pub(super) type LogReader = Arc<dyn Fn(&str) + Send + Sync>;
 
 /// The guest reports each 32nd visit of a lock. After this many reports in one instant, the lock
 /// seems to be in a busy loop.
@@ -96,6 +99,34 @@ impl GuestHost {
         };
         machine.streams.look_up(node).ok_or(Errno::Again)
     }
+
+    /// The address behind the name of a Unix socket. A name that begins with `@` has no file.
+    async fn unix_address(&mut self, name: &[u8], listens: bool) -> WasiResult<SocketAddrV4> {
+        let network = self.machine()?.streams.clone();
+        let is_abstract = name.starts_with(b"@");
+        let path = match is_abstract {
+            true => String::from_utf8_lossy(name).into(),
+            false => self.files.resolve(ROOT, name)?,
+        };
+        if listens && !is_abstract {
+            self.files.create_socket(&path).await?;
+        } else if !is_abstract && !network.shares_localhost() {
+            self.files.find(&path)?;
+        }
+        match listens {
+            true => Ok(network.bind_name(&path)?),
+            false => Ok(network.look_up_name(&path)?),
+        }
+    }
+
+    /// Returns a descriptor that is ready when the sync has ended.
+    fn begin_sync(&mut self, memory: &mut GuestMemory<'_>, name: String) -> WasiResult<usize> {
+        let sync = match self.files.prepare_sync(memory, &name) {
+            Ok(()) => Pollable::Pending(Box::pin(self.files.sync_name(Ok(name)))),
+            failed => Pollable::Finished(failed),
+        };
+        self.sockets.add(sync)
+    }
 }
 
 fn address(ip: u32, port: u32) -> SocketAddrV4 {
@@ -134,6 +165,10 @@ pub(super) fn define_sockets(linker: &mut Linker<GuestHost>) -> Result<()> {
             let ip = host.resolve_name(memory.slice(at, len)?)?;
             memory.put(out, &ip.octets())
         }
+        unix_address(at: u32, len: u32, listens: u32, out: u32) {
+            let address = host.unix_address(memory.slice(at, len)?, listens != 0).await?;
+            memory.put_words(out, [address_word(address)])
+        }
         socket(out: u32) {
             memory.put_size(out, host.sockets.add(Pollable::Unbound(Default::default()))?)
         }
@@ -153,6 +188,7 @@ pub(super) fn define_sockets(linker: &mut Linker<GuestHost>) -> Result<()> {
             memory.put_words(out, host.sockets.addresses(socket)?.map(address_word))
         }
         send_to(socket: u32, at: u32, len: u32, ip: u32, port: u32) {
+            host.files.write_back(memory);
             host.sockets.send_to(socket, Some(address(ip, port)), memory.slice(at, len)?)
         }
         receive_from(socket: u32, at: u32, len: u32, out: u32) {
@@ -182,18 +218,40 @@ pub(super) fn define_sockets(linker: &mut Linker<GuestHost>) -> Result<()> {
 }
 
 pub(super) fn define_files(linker: &mut Linker<GuestHost>) -> Result<()> {
+    linker.func_wrap(OWN, "file_mode", |it: Caller<'_, GuestHost>, inode: u64, usual: u32| {
+        it.data().files.metadata.get(inode).mode.unwrap_or(usual)
+    })?;
     define! { linker, OWN, host, memory;
+        set_file_mode(inode: u64, mode: u32, replaces: u32) {
+            host.files.metadata.change(inode, |it| {
+                it.mode = it.mode.filter(|_| replaces == 0).or(Some(mode));
+            });
+            Ok(())
+        }
         begin_sync(file: u32, out: u32) {
             host.machine()?;
-            let sync = Pollable::Sync(Box::pin(host.files.sync(file)));
-            memory.put_size(out, host.sockets.add(sync)?)
+            let pending = host.begin_sync(memory, host.files.name(file)?.into())?;
+            memory.put_size(out, pending)
+        }
+        begin_mapping_sync(address: u32, out: u32) {
+            let pending = host.begin_sync(memory, host.files.mapped_name(address)?)?;
+            memory.put_size(out, pending)
         }
         disk_space(out: u32) { memory.put_words(out, host.files.space()?) }
         lock_file(file: u32, mode: u32) { host.files.lock(file, mode) }
-        map_file(file: u32, offset: u64, at: u32, len: u32, asked: u64) {
-            host.files.map(memory, file, offset..offset.saturating_add(asked), (at, len))
+        map_file(file: u32, offset: u64, at: u32, len: u32, asked: u64, writes: u32) {
+            host.files.write_back(memory);
+            let part = offset..offset.saturating_add(asked);
+            host.files.map(memory, file, part, (at, len), writes != 0)
         }
-        unmap_file(at: u32) { host.files.unmap(at) }
+        remap_file(old_at: u32, at: u32, len: u32) {
+            host.files.write_back(memory);
+            host.files.remap(memory, old_at, (at, len))
+        }
+        unmap_file(at: u32) {
+            host.files.write_back(memory);
+            host.files.unmap(at).map(drop)
+        }
     }
     Ok(())
 }

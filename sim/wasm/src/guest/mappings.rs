@@ -1,8 +1,11 @@
-//! Files that are mapped for reading. The guest provides the memory, and the host copies each write
-//! into it.
+//! Mapped files. The guest provides the memory, and the host copies each write into it.
+//!
+//! The host cannot see a store to a writable mapping. Instead it compares the mapping with its file
+//! before each call that others could notice. A kill loses the later stores, just as if it had come
+//! a little earlier.
 
 use super::failure::GuestStop;
-use super::files::GuestFiles;
+use super::files::{GuestFiles, PAGE, is_directory};
 use super::memory::{Errno, GuestMemory, WasiResult};
 use std::ops::Range;
 
@@ -15,6 +18,7 @@ pub(super) struct FileMapping {
     /// Where the first of them are in the memory, and how many.
     at: u32,
     len: u32,
+    is_writable: bool,
 }
 
 impl GuestFiles {
@@ -25,24 +29,117 @@ impl GuestFiles {
         file: u32,
         part: Range<u64>,
         (at, len): (u32, u32),
+        is_writable: bool,
     ) -> WasiResult {
-        let (mut buffer, zeros) = (vec![0; CHUNK], vec![0; CHUNK]);
-        for (chunk, offset) in
-            memory.slice(at, len)?.chunks_mut(CHUNK).zip(part.clone().step_by(CHUNK))
-        {
-            let len = self.read(file, Some(offset), &mut buffer[..chunk.len()])?;
-            // The pages of a hole stay untouched, and so cost nothing.
-            if buffer[..len] != zeros[..len] {
-                chunk[..len].copy_from_slice(&buffer[..len]);
-            }
+        let entry = self.get(file)?;
+        if is_directory(&entry.name) {
+            return Err(Errno::IsDirectory);
+        } else if !entry.is_readable || (is_writable && !entry.is_writable) {
+            return Err(Errno::Access);
         }
-        self.mappings.push(FileMapping { name: self.name(file)?.into(), part, at, len });
+        let name = entry.name.clone();
+        self.load(memory, FileMapping { name, part, at, len, is_writable })
+    }
+
+    /// Moves a mapping to memory of another size, which must contain zeros.
+    pub(super) fn remap(
+        &mut self,
+        memory: &mut GuestMemory<'_>,
+        old_at: u32,
+        (at, len): (u32, u32),
+    ) -> WasiResult {
+        let old = self.unmap(old_at)?;
+        let part = old.part.start..old.part.start + u64::from(len);
+        self.load(memory, FileMapping { part, at, len, ..old })
+    }
+
+    fn load(&mut self, memory: &mut GuestMemory<'_>, mapping: FileMapping) -> WasiResult {
+        let zeros = vec![0; CHUNK];
+        self.compare(memory, &mapping, |_, mapped, stored| {
+            // The pages of a hole stay untouched, and so cost nothing.
+            if *stored != zeros[..stored.len()] {
+                mapped.copy_from_slice(stored);
+            }
+        })?;
+        self.mappings.push(mapping);
         Ok(())
     }
 
-    pub(super) fn unmap(&mut self, at: u32) -> WasiResult {
-        let found = self.mappings.iter().position(|it| it.at == at);
-        found.map(|nth| _ = self.mappings.remove(nth)).ok_or(Errno::Invalid)
+    /// Visits each chunk of the file in a mapping, with its offset from the start of the mapping.
+    fn compare(
+        &self,
+        memory: &mut GuestMemory<'_>,
+        FileMapping { name, part, at, len, .. }: &FileMapping,
+        mut visit: impl FnMut(usize, &mut [u8], &[u8]),
+    ) -> WasiResult {
+        let file = self.instant.open(name)?;
+        let len = file.size()?.saturating_sub(part.start).min((*len).into());
+        let mut buffer = vec![0; CHUNK];
+        let chunks = memory.free_slice(*at, len as u32)?.chunks_mut(CHUNK);
+        for (mapped, offset) in chunks.zip((0..).step_by(CHUNK)) {
+            let stored = &mut buffer[..mapped.len()];
+            file.read_at(part.start + offset as u64, stored)?;
+            visit(offset, mapped, stored);
+        }
+        Ok(())
+    }
+
+    fn position_of(&self, address: u32) -> WasiResult<usize> {
+        let has_address = |it: &FileMapping| (it.at..it.at + it.len).contains(&address);
+        self.mappings.iter().position(has_address).ok_or(Errno::Invalid)
+    }
+
+    pub(super) fn unmap(&mut self, address: u32) -> WasiResult<FileMapping> {
+        Ok(self.mappings.remove(self.position_of(address)?))
+    }
+
+    /// Writes the stores of all mappings to their files. A write that fails is tried again at the
+    /// next call, and only a sync of its file reports the error.
+    pub(super) fn write_back(&mut self, memory: &mut GuestMemory<'_>) {
+        for nth in 0..self.mappings.len() {
+            _ = self.write_mapping_back(memory, nth);
+        }
+    }
+
+    /// The name of the file that is mapped at an address. It is empty if the file is removed.
+    pub(super) fn mapped_name(&self, address: u32) -> WasiResult<String> {
+        Ok(self.mappings[self.position_of(address)?].name.clone())
+    }
+
+    /// Writes the stores of all mappings back, and fails if those of this file remain.
+    pub(super) fn prepare_sync(&mut self, memory: &mut GuestMemory<'_>, name: &str) -> WasiResult {
+        for nth in 0..self.mappings.len() {
+            let outcome = self.write_mapping_back(memory, nth);
+            if self.mappings[nth].name == name {
+                outcome?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The order of the stores is unknown. They are one write, so that no kill separates them.
+    fn write_mapping_back(&mut self, memory: &mut GuestMemory<'_>, nth: usize) -> WasiResult {
+        let mapping = &self.mappings[nth];
+        if !mapping.is_writable || mapping.name.is_empty() {
+            return Ok(());
+        }
+        let mut dirty: Option<Range<usize>> = None;
+        self.compare(memory, mapping, |offset, mapped, stored| {
+            let pages = mapped.chunks(PAGE as usize).zip(stored.chunks(PAGE as usize));
+            for ((page, old), start) in pages.zip((offset..).step_by(PAGE as usize)) {
+                if page != old {
+                    dirty.get_or_insert(start..start).end = start + page.len();
+                }
+            }
+        })?;
+        let Some(dirty) = dirty else { return Ok(()) };
+        let name = mapping.name.clone();
+        let offset = mapping.part.start + dirty.start as u64;
+        let bytes = memory.free_slice(mapping.at + dirty.start as u32, dirty.len() as u32)?;
+        self.instant.open(&name)?.write_at(offset, bytes)?;
+        self.note_change(&name, offset, Some(bytes));
+        self.note_modification(&name);
+        self.refresh_mappings(memory).or(Err(Errno::Fault))
     }
 
     /// Lets the mappings show the changes since the last call.
@@ -59,7 +156,7 @@ impl GuestFiles {
             } else if end > held {
                 return Err(GuestStop::LongMapping(name, len >> 20));
             }
-            let place = memory.slice(at + (start - part.start) as u32, (end - start) as u32);
+            let place = memory.free_slice(at + (start - part.start) as u32, (end - start) as u32);
             let place = place.ok().expect("`map` has used this memory");
             match &bytes {
                 Some(it) => place.copy_from_slice(&it[(start - offset) as usize..][..place.len()]),

@@ -5,6 +5,7 @@ use labrpc::DiskError;
 /// The error numbers of WASI.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Errno {
+    Access = 2,
     AddressInUse = 3,
     AddressNotAvailable = 4,
     Again = 6,
@@ -65,6 +66,11 @@ impl<'a> GuestMemory<'a> {
 
     pub fn slice(&mut self, at: u32, len: u32) -> WasiResult<&mut [u8]> {
         self.touched += u64::from(len);
+        self.free_slice(at, len)
+    }
+
+    /// A slice that costs no fuel, because the guest has not asked the host to touch it.
+    pub fn free_slice(&mut self, at: u32, len: u32) -> WasiResult<&mut [u8]> {
         self.bytes.get_mut(at as usize..at as usize + len as usize).ok_or(Errno::Fault)
     }
 

@@ -2,12 +2,14 @@
 
 mod channel;
 mod clock;
+mod control;
 mod failure;
 mod files;
 mod imports;
 mod machine;
 mod mappings;
 mod memory;
+mod metadata;
 mod paths;
 mod poll;
 mod probes;
@@ -15,10 +17,13 @@ mod sockets;
 mod streams;
 
 pub use channel::{GuestChannel, GuestFrame, GuestInput};
+pub use control::{FailpointAction, ProcessControl};
 pub use failure::{ENDLESS_LOOP, GUEST_CHECKS, GuestFailure, MEMORY_LIMIT};
 pub use imports::link;
 pub use machine::GuestMachine;
+pub use metadata::FileMetadata;
 pub use probes::{DATA_RACE, GuestProbes};
+pub use streams::{ASSERTION_FILE, OutputReader};
 
 use bytes::Bytes;
 use failure::{GuestStop, LastWords};
@@ -83,6 +88,8 @@ pub struct GuestEnd {
     pub failure: GuestFailure,
     /// Whether the program has called `exit` or returned, without a panic.
     pub has_exited: bool,
+    /// Whether an armed failpoint has killed it.
+    pub is_killed: bool,
 }
 
 pub async fn run(
@@ -91,12 +98,12 @@ pub async fn run(
     (setup, probes, machine): (GuestSetup, Option<GuestProbes>, Option<GuestMachine>),
     receive: MessageSink,
 ) -> GuestEnd {
-    let (room, has_typical_disk, entropy) = match &machine {
-        Some(it) => (ROOM_ON_MACHINE, it.has_typical_disk, format!("start {}", it.earlier_starts)),
-        None => (ROOM, false, "guest".into()),
+    let (room, entropy) = match &machine {
+        Some(it) => (ROOM_ON_MACHINE, format!("start {}", it.earlier_starts)),
+        None => (ROOM, "guest".into()),
     };
     let last_wall_time = machine.as_ref().map(|it| it.last_wall_time.clone());
-    let log_reader = machine.as_ref().map(|it| it.log_reader.clone());
+    let reader = machine.as_ref().map(|it| it.reader.clone());
     let host = GuestHost {
         clock: clock::GuestClock::new(&env, &setup, last_wall_time.unwrap_or_default()),
         arguments: [vec!["node".into()], setup.arguments].concat(),
@@ -106,8 +113,8 @@ pub async fn run(
         memory: None,
         limits: failure::GrowthLimits(room),
         entropy: env.rng(&entropy),
-        streams: streams::GuestStreams::new(setup.channel, setup.input, receive, log_reader),
-        files: files::GuestFiles::new(&env, room as u64, has_typical_disk),
+        streams: streams::GuestStreams::new(setup.channel, setup.input, receive, reader),
+        files: files::GuestFiles::new(&env, room as u64, machine.as_ref()),
         sockets: sockets::GuestSockets::default(),
         machine,
         lock_visits: BTreeMap::new(),
@@ -117,12 +124,17 @@ pub async fn run(
     let mut store = Store::new(linked.module().engine(), host);
     store.limiter(|host| &mut host.limits);
     let error = start(linked, &mut store).await.err();
+    if let Some(memory) = store.data().memory {
+        let (bytes, host) = memory.data_and_store_mut(&mut store);
+        host.files.write_back(&mut memory::GuestMemory::new(bytes));
+    }
     // This never returns if the node has crashed in the guest's last step.
     _ = env.disk().list().await;
     let words = store.data_mut().streams.last_words();
-    let is_exit = |it: &wasmtime::Error| matches!(it.downcast_ref(), Some(GuestStop::Exit(_)));
-    let has_exited = error.as_ref().is_none_or(is_exit) && matches!(words, LastWords::Line(_));
-    GuestEnd { failure: failure::explain(&setup.name, error, words), has_exited }
+    let stop = error.as_ref().map_or(Some(&GuestStop::Exit(0)), |it| it.downcast_ref());
+    let has_exited = matches!((stop, &words), (Some(GuestStop::Exit(_)), LastWords::Line(_)));
+    let is_killed = matches!(stop, Some(GuestStop::Failpoint(_)));
+    GuestEnd { failure: failure::explain(&setup.name, error, words), has_exited, is_killed }
 }
 
 async fn start(

@@ -5,6 +5,7 @@
 
 use super::files::{GuestFiles, ORPHAN, OpenEntry, file_type, is_directory};
 use super::memory::{Errno, WasiResult};
+use super::sockets::SOCKET;
 
 const MAX_PATH: usize = 1024;
 /// Programs expect these directories, so they need no file.
@@ -56,7 +57,7 @@ impl GuestFiles {
     ) -> WasiResult<u32> {
         let name = match self.find(&path) {
             Ok(_) if how & (CREATE | EXCLUSIVE) == CREATE | EXCLUSIVE => return Err(Errno::Exists),
-            Err(_) if how & CREATE != 0 => self.disk.append(&path, "").await.map(|()| path)?,
+            Err(_) if how & CREATE != 0 => self.create(&path).await.map(|()| path)?,
             found => found?,
         };
         let wants_to_write = rights & MAY_WRITE != 0 && how & ONLY_DIRECTORY == 0;
@@ -76,6 +77,12 @@ impl GuestFiles {
         let is_writable = rights & MAY_WRITE != 0 && !is_directory(&name);
         let is_readable = rights & MAY_READ != 0 || !is_writable;
         self.add(OpenEntry { name, appends, syncs, is_readable, is_writable, ..Default::default() })
+    }
+
+    async fn create(&mut self, name: &str) -> WasiResult {
+        self.disk.append(name, "").await?;
+        self.note_creation(name);
+        Ok(())
     }
 
     /// Writes a durable file and its directories, unless the file exists.
@@ -101,14 +108,26 @@ impl GuestFiles {
     pub async fn create_directory(&mut self, path: String) -> WasiResult {
         match self.find(&path) {
             Ok(_) => Err(Errno::Exists),
-            Err(_) => Ok(self.disk.append(&(path + "/"), "").await?),
+            Err(_) => self.create(&(path + "/")).await,
         }
+    }
+
+    /// Like any other file, that of a Unix socket outlives its process.
+    pub async fn create_socket(&mut self, path: &str) -> WasiResult {
+        if self.find(path).is_ok() {
+            return Err(Errno::AddressInUse);
+        }
+        self.create(path).await?;
+        self.metadata.change(self.metadata.number(path), |it| it.is_socket = true);
+        Ok(())
     }
 
     pub async fn remove(&mut self, path: String, as_directory: bool) -> WasiResult {
         let name = self.find(&path)?;
         self.release(&name, as_directory)?;
-        Ok(self.disk.remove(&name).await?)
+        self.disk.remove(&name).await?;
+        self.note_entry(&name);
+        Ok(())
     }
 
     /// Checks that a name may go. Its descriptors continue with a copy of the file.
@@ -141,9 +160,7 @@ impl GuestFiles {
     fn redirect(&mut self, from: &str, to: &str) {
         self.open.values_mut().filter(|it| it.name == from).for_each(|it| it.name = to.into());
         self.mappings.iter_mut().filter(|it| it.name == from).for_each(|it| it.name = to.into());
-        let inode = self.inode(from);
-        let next = xxhash_rust::xxh3::xxh3_64_with_seed(from.as_bytes(), inode);
-        self.inodes.extend([(to.into(), inode), (from.into(), next)]);
+        self.metadata.rename(from, to);
     }
 
     pub async fn rename(&mut self, from: String, to: String) -> WasiResult {
@@ -156,6 +173,8 @@ impl GuestFiles {
         if let Ok(replaced) = self.find(&to) {
             self.release(&replaced, is_directory(&old))?;
         }
+        self.note_entry(&from);
+        self.note_entry(&to);
         if !is_directory(&old) {
             return Ok(self.disk.rename(&old, &to).await.map(|()| self.redirect(&old, &to))?);
         }
@@ -197,7 +216,9 @@ impl GuestFiles {
         let all = tree.iter().filter_map(|it| Some((it, it.get(start..)?.trim_end_matches('/'))));
         let children = all.filter(|(_, short)| !short.is_empty() && !short.contains('/'));
         for ((name, short), next) in children.zip(1..).skip(skipped as usize) {
-            let head = [next, self.inode(name), short.len() as u64 | file_type(name) << 32];
+            let number = self.metadata.number(name);
+            let kind = if self.metadata.get(number).is_socket { SOCKET } else { file_type(name) };
+            let head = [next, number, short.len() as u64 | kind << 32];
             bytes.extend(head.into_iter().flat_map(u64::to_le_bytes).chain(short.bytes()));
         }
         Ok(bytes)

@@ -1,4 +1,4 @@
-//! The descriptors for which a guest waits in `poll_oneoff`: sockets, and syncs in progress.
+//! The descriptors for which a guest waits in `poll_oneoff`: sockets, syncs and signals.
 //! No call on them blocks.
 
 use super::memory::{Errno, WasiResult};
@@ -47,8 +47,9 @@ pub(super) enum Pollable {
     Datagrams(DatagramSocket),
     Listener(StreamListener, SocketOptions),
     Stream(ByteStream),
-    Sync(Pin<Box<dyn Future<Output = WasiResult> + Send>>),
-    Synced(WasiResult),
+    /// A sync in progress, or a wait for a signal.
+    Pending(Pin<Box<dyn Future<Output = WasiResult> + Send>>),
+    Finished(WasiResult),
 }
 
 #[derive(Default)]
@@ -261,10 +262,10 @@ impl GuestSockets {
             Pollable::Listener(listener, _) => listener.poll_ready(context).map(Ok),
             Pollable::Stream(it) if for_reading => it.poll_readable(context)?.map(|_| Ok(())),
             Pollable::Stream(it) => it.poll_writable(context)?.map(|_| Ok(())),
-            Pollable::Synced(outcome) => Poll::Ready(*outcome),
-            Pollable::Sync(sync) => {
-                let outcome = ready!(sync.as_mut().poll(context));
-                *entry = Pollable::Synced(outcome);
+            Pollable::Finished(outcome) => Poll::Ready(*outcome),
+            Pollable::Pending(future) => {
+                let outcome = ready!(future.as_mut().poll(context));
+                *entry = Pollable::Finished(outcome);
                 Poll::Ready(outcome)
             }
         }

@@ -3,15 +3,28 @@
 use super::MessageSink;
 use super::channel::{GuestChannel, GuestInput};
 use super::failure::{GuestStop, LastWords};
-use super::machine::LogReader;
 use super::sockets::SOCKETS;
 use bytes::BytesMut;
+use std::sync::Arc;
 
 /// The rest of a longer line of the log is left out, in bytes.
 const MAX_LOG_LINE: usize = 1_000;
 const MAX_PANIC_LINES: usize = 80;
 /// The descriptor of `/dev/null`.
 const NULL: u32 = SOCKETS.end;
+/// The descriptor of [`ASSERTION_FILE`].
+pub const ASSERTIONS: u32 = NULL + 1;
+/// The device to which a program writes the results of its assertions.
+pub const ASSERTION_FILE: &str = "/dev/assertions";
+
+/// Follows what a program writes for people and for the tester.
+pub trait OutputReader: Send + Sync {
+    /// Gets each line that the program prints.
+    fn read_log(&self, _line: &str) {}
+
+    /// Gets the bytes of each write to [`ASSERTION_FILE`].
+    fn read_assertion(&self, _record: &[u8]) {}
+}
 
 /// The descriptor of the device at this path from the root.
 pub fn device(path: &[u8]) -> Option<u32> {
@@ -19,6 +32,7 @@ pub fn device(path: &[u8]) -> Option<u32> {
         b"dev/stdout" => Some(1),
         b"dev/stderr" => Some(2),
         b"dev/null" => Some(NULL),
+        _ if path == &ASSERTION_FILE.as_bytes()[1..] => Some(ASSERTIONS),
         _ => None,
     }
 }
@@ -29,7 +43,7 @@ pub struct GuestStreams {
     /// Whether a read fails instead of waiting. Go asks for that, so that other goroutines run.
     pub is_nonblocking: bool,
     receive: MessageSink,
-    log_reader: Option<LogReader>,
+    reader: Option<Arc<dyn OutputReader>>,
     output: BytesMut,
     open_line: Vec<u8>,
     last_line: String,
@@ -42,7 +56,7 @@ impl GuestStreams {
         channel: GuestChannel,
         input: GuestInput,
         receive: MessageSink,
-        log_reader: Option<LogReader>,
+        reader: Option<Arc<dyn OutputReader>>,
     ) -> GuestStreams {
         let (is_nonblocking, output, open_line, last_line, panic) = Default::default();
         GuestStreams {
@@ -50,7 +64,7 @@ impl GuestStreams {
             input,
             is_nonblocking,
             receive,
-            log_reader,
+            reader,
             output,
             open_line,
             last_line,
@@ -59,7 +73,7 @@ impl GuestStreams {
     }
 
     pub fn has(&self, descriptor: u32) -> bool {
-        descriptor <= 2 || descriptor == NULL || self.is_input(descriptor)
+        matches!(descriptor, 0..=2 | NULL | ASSERTIONS) || self.is_input(descriptor)
     }
 
     pub fn is_input(&self, descriptor: u32) -> bool {
@@ -68,6 +82,9 @@ impl GuestStreams {
 
     pub fn write(&mut self, descriptor: u32, bytes: &[u8]) -> Result<(), GuestStop> {
         if descriptor == NULL {
+            return Ok(());
+        } else if descriptor == ASSERTIONS {
+            self.reader.iter().for_each(|it| it.read_assertion(bytes));
             return Ok(());
         } else if descriptor != self.channel.descriptors().1 {
             bytes.split_inclusive(|byte| *byte == b'\n').for_each(|part| self.log(part));
@@ -97,7 +114,7 @@ impl GuestStreams {
         }
         let line = without_colours(&String::from_utf8_lossy(self.open_line.trim_ascii_end()));
         self.open_line.clear();
-        self.log_reader.iter().for_each(|read| read(&line));
+        self.reader.iter().for_each(|it| it.read_log(&line));
         let begins_panic = ["panic: ", "fatal error: "].iter().any(|it| line.starts_with(it));
         if self.panic.is_empty() && !begins_panic {
             labrpc::sim::print(format_args!("{line}\n"));

@@ -5,7 +5,7 @@ use labrpc::sim::{
 };
 use labrpc::{Env, NodeId, Tuning, lock};
 use sim_streams::internal::{FaultChances, StreamNetwork};
-use sim_wasm::internal::GuestMachine;
+use sim_wasm::internal::{FileMetadata, GuestMachine, OutputReader};
 use sim_wasm::{GuestInput, GuestModule, GuestSetup};
 use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
@@ -17,6 +17,8 @@ static PROBE: LazyLock<Option<GuestModule>> =
     LazyLock::new(|| testkit::tool::has_go().then(|| GuestModule::open(SOURCE.as_ref()).unwrap()));
 
 struct Unobserved;
+
+impl OutputReader for Unobserved {}
 
 impl Observer for Unobserved {
     fn observe(&mut self, _: EventTime, _: &Observed<'_>, _: &View<'_>, _: &mut Vec<SimCommand>) {}
@@ -41,9 +43,11 @@ pub(crate) fn probe_with(
     let setup = GuestSetup { name, arguments, input: input.clone(), ..GuestSetup::default() };
     let lines: Arc<Mutex<Vec<String>>> = seen.clone();
     let wall = Arc::default();
+    let metadata = FileMetadata::default();
     let keep = if mode == "server-pages" { 500_000 } else { 0 };
     let boot = move |env: Env| {
         let last_wall_time = Arc::clone(&wall);
+        let metadata = metadata.clone();
         let module = module.clone();
         let setup = setup.clone();
         let lines = lines.clone();
@@ -65,7 +69,9 @@ pub(crate) fn probe_with(
                         || env.disk().has_directories(),
                     last_wall_time,
                     earlier_starts: 0,
-                    log_reader: Arc::new(|_| ()),
+                    metadata,
+                    reader: Arc::new(Unobserved),
+                    control: None,
                 };
                 module.run_on_machine(env, (setup, None, machine), receive).await.failure
             } else {
@@ -268,5 +274,14 @@ fn a_file_that_is_no_command_for_wasi_gets_one_line() {
     ] {
         let error = GuestModule::compile(bytes).err().unwrap();
         assert!(error.contains(why) && !error.contains('\n'), "{error}");
+    }
+}
+
+#[test]
+fn a_store_to_a_mapping_survives_a_kill_but_needs_msync_for_a_power_failure() {
+    for (power, expected) in [(false, "ab- -rw-r-----"), (true, "a-- -rw-r-----")] {
+        let faults = vec![SimCommand::Crash { node: NODE, power }, SimCommand::Boot { node: NODE }];
+        let seen = probe_with(vec![("file_system", 1)], "server-stores", 0, faults);
+        seen.inspect(|seen| assert_eq!(seen[0], expected));
     }
 }

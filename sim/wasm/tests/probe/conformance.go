@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"runtime"
 	"strings"
@@ -97,7 +98,23 @@ func probeFiles() {
 		return all(status.Mode, status.Size, status.Blksize > 0, int(status.Uid) == os.Getuid())
 	})
 	try("access", func() any { return all(syscall.Access("f", 4), syscall.Access("g", 0)) })
-	try("chtimes", func() any { return os.Chtimes("f", time.Now(), time.Now()) })
+	try("chtimes", func() any {
+		check(os.Chtimes("f", time.Unix(5, 0), time.Unix(7, 0)))
+		check(os.Chtimes("d", time.Unix(5, 0), time.Unix(7, 0)))
+		check(os.Rename("f", "g"))
+		isOld := func(name string) bool { return must(os.Stat(name)).ModTime().Unix() == 7 }
+		before := all(isOld("g"), isOld("d"), must(os.Stat("g")).Sys().(*syscall.Stat_t).Atim.Sec)
+		check(os.WriteFile("g", x, 0))
+		check(os.Remove("d/e"))
+		return all(before, isOld("g"), isOld("d"))
+	})
+	try("first-mode", func() any {
+		defer syscall.Umask(syscall.Umask(0o027))
+		check(os.WriteFile("f", x, 0o666))
+		check(os.WriteFile("g", x, 0o666))
+		check(os.Mkdir("h", 0o777))
+		return all(must(os.Stat("f")).Mode(), must(os.Stat("g")).Mode(), must(os.Stat("h")).Mode())
+	})
 	try("links", func() any { return all(os.Link("f", "g"), os.Symlink("f", "h")) })
 }
 
@@ -154,8 +171,36 @@ func probeLocksAndMappings() {
 		must(file.WriteString("j"))
 		return string(mapped)
 	})
+	writable := func(openFlags, flags int) ([]byte, error) {
+		return syscall.Mmap(fd(open(openFlags)), 0, 5, syscall.PROT_READ|syscall.PROT_WRITE, flags)
+	}
 	try("mmap-writable", func() any {
-		return errorOf(syscall.Mmap(fd(open(os.O_RDWR)), 0, 5, syscall.PROT_WRITE, syscall.MAP_SHARED))
+		first, second := must(writable(os.O_RDWR, syscall.MAP_SHARED)), must(writable(os.O_RDWR, syscall.MAP_SHARED))
+		first[0] = 'j'
+		read := content("f")
+		must(open(os.O_RDWR).WriteAt([]byte("y"), 4))
+		second[1] = 'o'
+		_, _, synced := syscall.Syscall(syscall.SYS_MSYNC, uintptr(unsafe.Pointer(&second[0])), 5, syscall.MS_SYNC)
+		seen := string(first)
+		first[2] = 'w'
+		return all(read, synced, seen, syscall.Munmap(first), syscall.Munmap(second), content("f"))
+	})
+	try("mmap-private", func() any {
+		mapped := must(writable(os.O_RDONLY, syscall.MAP_PRIVATE))
+		mapped[0] = 'j'
+		seen := string(mapped)
+		return all(seen, syscall.Munmap(mapped), content("f"))
+	})
+	try("mmap-read-only-file", func() any { return errorOf(writable(os.O_RDONLY, syscall.MAP_SHARED)) })
+	try("mremap", func() any {
+		const mayMove = 1
+		mapped := must(writable(os.O_RDWR, syscall.MAP_SHARED))
+		mapped[0] = 'j'
+		check(os.Truncate("f", 7))
+		address, _, errno := syscall.Syscall6(syscall.SYS_MREMAP, uintptr(unsafe.Pointer(&mapped[0])), 5, 7, mayMove, 0, 0)
+		copy((*(**[7]byte)(unsafe.Pointer(&address)))[5:], "!!")
+		_, _, unmapped := syscall.Syscall(syscall.SYS_MUNMAP, address, 7, 0)
+		return all(errno, unmapped, content("f"))
 	})
 }
 
@@ -178,6 +223,11 @@ func probeProcess() {
 	try("rusage", func() any { return syscall.Getrusage(syscall.RUSAGE_SELF, new(syscall.Rusage)) })
 	try("umask", func() any { return syscall.Umask(syscall.Umask(0o027)) })
 	try("pipe", func() any { return syscall.Pipe(make([]int, 2)) })
+	try("ignored-signal", func() any {
+		before := signal.Ignored(syscall.SIGUSR1)
+		signal.Ignore(syscall.SIGUSR1)
+		return all(before, signal.Ignored(syscall.SIGUSR1))
+	})
 	try("executable", func() any { return filepath.IsAbs(must(os.Executable())) })
 	try("executable-file", func() any { return errorOf(os.Stat(must(os.Executable()))) })
 	try("dev-null", func() any { return content(os.DevNull) })

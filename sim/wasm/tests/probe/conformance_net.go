@@ -7,6 +7,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"os"
@@ -95,7 +96,27 @@ func probeDialing() {
 		return all(listener.Addr(), write(client), read(keep(listener.Accept())))
 	})
 	try("unix-socket-file", func() any {
+		listener := must(net.Listen("unix", "sock"))
+		kind := must(os.Stat("sock")).Mode().Type()
+		return all(kind, listener.Close(), errorOf(os.Stat("sock")), errorOf(net.Dial("unix", "sock")))
+	})
+	try("unix-socket-left-behind", func() any {
+		listener := must(net.Listen("unix", "sock")).(*net.UnixListener)
+		listener.SetUnlinkOnClose(false)
+		check(listener.Close())
+		before := all(errorOf(net.Dial("unix", "sock")), errorOf(net.Listen("unix", "sock")))
+		check(os.Remove("sock"))
 		keep(net.Listen("unix", "sock"))
+		return all(before, write(keep(net.Dial("unix", "d/../sock"))))
+	})
+	try("unix-socket-abstract", func() any {
+		name := fmt.Sprint("@shardlab-probe-", os.Getpid())
+		refused := cause(net.Dial("unix", name))
+		keep(net.Listen("unix", name))
+		return all(refused, cause(net.Listen("unix", name)), write(keep(net.Dial("unix", name))))
+	})
+	try("unix-datagram-file", func() any {
+		keep(net.ListenPacket("unixgram", "sock"))
 		return errorOf(os.Stat("sock"))
 	})
 }

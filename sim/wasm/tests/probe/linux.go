@@ -14,13 +14,14 @@ import (
 	"os/signal"
 	"syscall"
 	"time"
+	"unsafe"
 )
 
 var partsForLinux = map[string]func(){
 	"process": process, "listing": listing, "locks": locks, "mapping": mapping,
 	"server-sync": syncs, "server-sockets": sockets, "server-state": state, "server-pages": pages,
 	"server-options": socketOptions, "server-full": fullDisk, "server-failing": failingDisk,
-	"step": clockStep, "server-conformance": conformance,
+	"step": clockStep, "server-conformance": conformance, "server-stores": stores,
 }
 
 func process() {
@@ -70,6 +71,24 @@ func mapping() {
 	file.Truncate(6)
 	fmt.Printf("%q %v\n", mapped[:7], err)
 	file.WriteAt([]byte("far"), 17<<20)
+}
+
+// The first start stores two bytes in a mapping, and calls msync only for the first.
+func stores() {
+	if content, err := os.ReadFile("db"); err == nil {
+		fmt.Println(string(content), must(os.Stat("db")).Mode())
+		return
+	}
+	check(os.WriteFile("db", []byte("---"), 0o640))
+	file := must(os.OpenFile("db", os.O_RDWR, 0))
+	mapped := must(syscall.Mmap(fd(file), 0, 3, syscall.PROT_WRITE, syscall.MAP_SHARED))
+	mapped[0] = 'a'
+	syscall.Syscall(syscall.SYS_MSYNC, uintptr(unsafe.Pointer(&mapped[0])), 3, syscall.MS_SYNC)
+	mapped[1] = 'b'
+	listener := must(net.Listen("tcp", ":80"))
+	must(must(net.Dial("tcp", "localhost:80")).Write([]byte("stored")))
+	awaitFault()
+	listener.Close()
 }
 
 func syncs() {

@@ -1,0 +1,92 @@
+//! The inode numbers, times and modes of files. The simulated disk has only names and contents, so
+//! the machine keeps these beside it, and no crash loses them.
+
+use super::clock::EPOCH;
+use super::files::{GuestFiles, file_type};
+use super::memory::WasiResult;
+use super::sockets::SOCKET;
+use labrpc::lock;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+/// The metadata of one machine's files. A clone refers to the same.
+#[derive(Clone, Default)]
+pub struct FileMetadata(Arc<Mutex<Inodes>>);
+
+#[derive(Default)]
+struct Inodes {
+    /// For the names that took part in a renaming. Any other number is a hash of the name.
+    numbers: BTreeMap<String, u64>,
+    by_number: BTreeMap<u64, Inode>,
+}
+
+#[derive(Clone, Copy, Default)]
+pub(super) struct Inode {
+    /// In nanoseconds of Unix time. As with `noatime`, a read changes neither.
+    pub(super) accessed: Option<u64>,
+    pub(super) modified: Option<u64>,
+    pub(super) mode: Option<u32>,
+    pub(super) is_socket: bool,
+}
+
+impl FileMetadata {
+    pub(super) fn number(&self, name: &str) -> u64 {
+        lock(&self.0).numbers.get(name).copied().unwrap_or(xxh3_64(name.as_bytes()))
+    }
+
+    pub(super) fn get(&self, number: u64) -> Inode {
+        lock(&self.0).by_number.get(&number).copied().unwrap_or_default()
+    }
+
+    pub(super) fn change(&self, number: u64, change: impl FnOnce(&mut Inode)) {
+        change(lock(&self.0).by_number.entry(number).or_default());
+    }
+
+    pub(super) fn rename(&self, from: &str, to: &str) {
+        let number = self.number(from);
+        let next = xxh3_64_with_seed(from.as_bytes(), number);
+        lock(&self.0).numbers.extend([(to.into(), number), (from.into(), next)]);
+    }
+}
+
+impl GuestFiles {
+    /// The structure `filestat`. Plans from release 0.1.3 have a flat disk, whose times are 0.
+    pub(super) fn status(&self, name: &str) -> WasiResult<[u64; 8]> {
+        let number = self.metadata.number(name);
+        let Inode { accessed, modified, is_socket, .. } = self.metadata.get(number);
+        let [accessed, modified] = match self.disk.has_directories() {
+            true => [accessed, modified].map(|it| it.unwrap_or(EPOCH.as_nanos() as u64)),
+            false => [0; 2],
+        };
+        let kind = if is_socket { SOCKET } else { file_type(name) };
+        Ok([1, number, kind, 1, self.size(name)?, accessed, modified, modified])
+    }
+
+    pub(super) fn note_modification(&mut self, name: &str) {
+        self.unstamped.push(self.metadata.number(name));
+    }
+
+    /// Call this if the name has appeared in its directory, or has left it.
+    pub(super) fn note_entry(&mut self, name: &str) {
+        let end = name.trim_end_matches('/').rfind('/').map_or(0, |at| at + 1);
+        self.note_modification(&name[..end]);
+    }
+
+    pub(super) fn note_creation(&mut self, name: &str) {
+        self.metadata.change(self.metadata.number(name), |it| *it = Inode::default());
+        self.note_modification(name);
+        self.note_entry(name);
+    }
+
+    /// Gives this time to all that has been modified since the last call.
+    pub(super) fn stamp(&mut self, wall_time: impl Fn() -> u64) {
+        for number in self.unstamped.drain(..) {
+            let now = wall_time();
+            self.metadata.change(number, |it| {
+                it.accessed.get_or_insert(now);
+                it.modified = Some(now);
+            });
+        }
+    }
+}
