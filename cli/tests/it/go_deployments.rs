@@ -32,6 +32,7 @@ const UPGRADE: &str = "[procedures.upgrade]
 steps = ['stop', 'start', 'Inspect']
 rolling = true
 then.environment.VERSION = 'two-{id}'
+then.files.edition = 'new'
 [procedures.replace]
 steps = ['kill', 'wipe', 'start']
 [procedures.remove]
@@ -52,7 +53,7 @@ fn check_procedures(home: &Path) {
     // The servers do not replicate, so only locks can stay, and even their tokens repeat.
     edit(home, "shardlab.toml", "\"log\", \"set\", ", "");
     let replay = |name: &str| format!("replay {name} --trace --disable fencing");
-    let upgraded = ["version two-1 recovers 2", "version two-2 recovers 2", "s1 answers"];
+    let upgraded = ["new version two-1 recovers 2", "version two-2 recovers 2", "s1 answers"];
     lab(home, &replay("upgrade"), 0, &upgraded);
     let trace = lab(home, &replay("replace"), 0, &["KILL with SIGKILL", "WIPE"]);
     assert!(trace.split_once("WIPE").unwrap().1.contains("recovers 0 lists"), "{trace}");

@@ -42,7 +42,8 @@ func main() {
 		lists[words[0]] = append(lists[words[0]], words[1])
 	}
 	must(0, journal.Sync())
-	fmt.Println("version", os.Getenv("VERSION"), "recovers", len(lists), "lists")
+	edition, _ := os.ReadFile("edition")
+	fmt.Println(string(edition), "version", os.Getenv("VERSION"), "recovers", len(lists), "lists")
 	go awaitSigterm()
 	listener := must(net.Listen("tcp", ":80"))
 	for {

@@ -4,6 +4,7 @@ use crate::assertions;
 use crate::description::{ClientTable, SystemFile};
 use crate::driver::build_client;
 use crate::program::{BuiltProgram, BuiltPrograms, ProgramFacts, ServerProgram};
+use labrpc::NodeId;
 use labrpc::sim::Digest;
 use serde::{Deserialize, Serialize};
 use sim::campaign::{guest_of_worker, select_guest};
@@ -77,7 +78,10 @@ impl SelectedServer {
         let client = build_client(client, &servers[0].1.directory, &file)?;
         let built = servers.iter().map(|(_, go)| build_server(go.clone(), &file));
         let built = built.collect::<Result<Vec<_>, _>>()?;
-        check_probes(&file, &Vec::from_iter(built.iter().map(|it| &it.1)))?;
+        check_probes(
+            &file,
+            &servers.iter().zip(&built).map(|(it, built)| (it.0, &built.1)).collect(),
+        )?;
         // The cache keeps a module while it is loaded.
         let mut modules = BTreeMap::new();
         let mut compile = |(module, facts): (Vec<u8>, ProgramFacts)| {
@@ -146,19 +150,21 @@ fn invalid(description: &Path, why: &str) -> String {
 }
 
 /// Checks that the programs of the servers have what the description refers to.
-fn check_probes(file: &SystemFile, servers: &[&ProgramFacts]) -> Result<(), String> {
-    let mut locks = servers.iter().flat_map(|it| &it.probes).flat_map(ProgramProbes::locks);
-    let has_failpoints = servers.iter().any(|it| !it.failpoints().is_empty());
-    let mut procedures = file.procedures.iter();
+fn check_probes(file: &SystemFile, servers: &BTreeMap<&Path, &ProgramFacts>) -> Result<(), String> {
+    let mut locks = servers.values().flat_map(|it| &it.probes).flat_map(ProgramProbes::locks);
+    let lacks_failpoints =
+        |node: &u32| servers[file.node(NodeId(*node)).package().0].failpoints().is_empty();
+    let mut procedures = file.procedures.iter().filter(|it| it.1.uses_failpoints());
     if let Some([first, ..]) = file.build.locks.as_deref()
         && locks.next().is_none()
     {
         Err(format!("`build.locks` names `{first}`, but the server takes no lock there"))
-    } else if let Some((name, _)) = procedures.find(|it| it.1.uses_failpoints() && !has_failpoints)
+    } else if let Some((name, node)) = procedures
+        .find_map(|(name, table)| Some((name, table.nodes(file.nodes).find(lacks_failpoints)?)))
     {
         Err(format!(
-            "`procedures.{name}` needs a failpoint, but the packages in `build.locks` have no \
-             comment `// gofail: var`"
+            "`procedures.{name}` needs a failpoint, but node {node} has no comment \
+             `// gofail: var` in the packages of `build.locks`"
         ))
     } else {
         Ok(())

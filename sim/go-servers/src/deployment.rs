@@ -63,10 +63,7 @@ impl OperatingClient {
                 }
                 Step::Start => {
                     machine.note("START");
-                    machine.change(|it| {
-                        it.order = Order::Run;
-                        it.changed_by.push(planned.procedure.clone());
-                    });
+                    machine.start_for(&planned.procedure);
                 }
                 Step::KillAtFailpoint => self.arm(machine, planned, FailpointAction::Kill).await,
                 Step::DelayAtFailpoint => {

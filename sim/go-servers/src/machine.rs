@@ -35,8 +35,10 @@ pub(crate) enum Order {
 pub(crate) struct MachineState {
     pub(crate) order: Order,
     pub(crate) needs_wipe: bool,
+    /// The files of earlier settings, which the next start replaces.
+    outdated: Vec<String>,
     /// The procedures whose settings apply, in order.
-    pub(crate) changed_by: Vec<String>,
+    changed_by: Vec<String>,
     /// The boot in which the program runs.
     running_in: Option<u32>,
     supervisor: Option<Waker>,
@@ -93,6 +95,18 @@ impl ServerMachine {
         self.program.file.node_after(self.node, &lock(&self.state).changed_by)
     }
 
+    /// Lets the program run again, with the settings that this procedure gives it.
+    pub(crate) fn start_for(&self, procedure: &str) {
+        let before = self.settings().filled().files;
+        lock(&self.state).changed_by.push(procedure.into());
+        let mut changed = self.settings().filled().files;
+        changed.retain(|it| !before.contains(it));
+        self.change(|state| {
+            state.order = Order::Run;
+            state.outdated.extend(changed.into_iter().map(|it| it.0));
+        });
+    }
+
     async fn wait_for(&self, condition: fn(&MachineState) -> bool) {
         poll_fn(|context| {
             let state = &mut *lock(&self.state);
@@ -112,12 +126,18 @@ impl ServerMachine {
         }
         for earlier_starts in 0.. {
             self.wait_for(|it| matches!(it.order, Order::Run | Order::Leave)).await;
-            self.wipe_if_due(&env).await;
+            self.clean_disk(&env).await;
             lock(&self.state).running_in = Some(env.boot().0);
             let end = self.run_program(&env, &streams, earlier_starts).await;
             lock(&self.state).running_in = None;
             let Some(GuestEnd { failure, has_exited, is_killed }) = end else { continue };
-            if has_exited && lock(&self.state).order != Order::Run {
+            let order = lock(&self.state).order;
+            let stays_down = match order {
+                Order::Run => false,
+                Order::Leave => !self.settings().restarts_on_exit(),
+                Order::Stop | Order::Kill => true,
+            };
+            if has_exited && stays_down {
                 self.note(&format!("STOPPED: {}", failure.detail));
                 self.change(|it| it.order = Order::Stop);
                 continue;
@@ -158,30 +178,38 @@ impl ServerMachine {
             ..program.machine(streams.clone(), self.situations.reader(node.to_string()))
         };
         let run = built.module.run_on_machine(env.clone(), (setup, probes, machine), |_| Ok(()));
-        match select(pin!(self.wait_for(|it| it.order == Order::Kill)), pin!(run)).await {
-            Either::Left(_) => None,
-            Either::Right((end, _)) => Some(end),
+        let kill = self.wait_for(|it| it.order == Order::Kill);
+        if let Either::Right((end, _)) = select(pin!(kill), pin!(run)).await {
+            return Some(end);
         }
+        // A process that waits for a hung disk cannot end before its write has.
+        env.run_blocking(|| ()).await;
+        None
     }
 
     /// A crash or an error of the disk only postpones this.
-    async fn wipe_if_due(&self, env: &Env) {
-        while lock(&self.state).needs_wipe {
-            match remove_all_files(env) {
-                Ok(()) => lock(&self.state).needs_wipe = false,
-                Err(_) => env.sleep(RESTART_AFTER).await,
-            }
+    async fn clean_disk(&self, env: &Env) {
+        while self.remove_files(env).is_err() {
+            env.sleep(RESTART_AFTER).await;
         }
     }
-}
 
-fn remove_all_files(env: &Env) -> Result<(), DiskError> {
-    let disk = env.blocking_disk();
-    let mut names = disk.list()?;
-    // The name of a directory is a prefix of those in it.
-    names.sort();
-    names.iter().rev().try_for_each(|name| disk.remove(name))?;
-    disk.sync_dir()
+    fn remove_files(&self, env: &Env) -> Result<(), DiskError> {
+        let state = &mut *lock(&self.state);
+        if !state.needs_wipe && state.outdated.is_empty() {
+            return Ok(());
+        }
+        let disk = env.blocking_disk();
+        let mut names = disk.list()?;
+        names.retain(|name| state.needs_wipe || state.outdated.contains(name));
+        // The name of a directory is a prefix of those in it.
+        names.sort();
+        names.iter().rev().try_for_each(|name| disk.remove(name))?;
+        disk.sync_dir()?;
+        state.needs_wipe = false;
+        state.outdated.clear();
+        Ok(())
+    }
 }
 
 /// A signature has only the words of the first line that are not quoted. It needs the end of the

@@ -143,11 +143,15 @@ pub(crate) fn check_plan(program: &ServerProgram, plan: &Plan) -> Result<(), Str
         let PlannedProcedure { procedure, servers, failpoint, .. } = op?;
         let name = procedure.escape_debug();
         let table = file.procedures.get(&procedure);
-        let nodes = table.ok_or(format!("there is no `procedures.{name}`"))?.nodes(file.nodes);
+        let table = table.ok_or(format!("there is no `procedures.{name}`"))?;
+        let nodes = table.nodes(file.nodes);
+        let mut programs = program.built.iter().flat_map(|it| it.servers.values());
         match servers.iter().find(|it| !nodes.contains(&it.0)) {
             Some(server) => Err(format!("`procedures.{name}` does not act on {server}")),
-            None if failpoint.contains(char::is_control) => {
-                Err(format!("the failpoint of `{name}` has a control character"))
+            None if table.uses_failpoints()
+                && !programs.any(|it| it.facts.failpoints().contains(&failpoint)) =>
+            {
+                Err(format!("no server has the failpoint `{}`", failpoint.escape_debug()))
             }
             None => Ok(()),
         }
@@ -191,9 +195,13 @@ fn draw(
     }
     let package = program.file.node(servers[0]).package().0;
     let failpoints = program.built().servers[package].facts.failpoints();
-    let has_failpoint = table.uses_failpoints() && !failpoints.is_empty();
-    let failpoint = if has_failpoint { rng.pick(failpoints).clone() } else { String::new() };
+    let failpoint = table.uses_failpoints().then(|| rng.pick(failpoints).clone());
     let has_delay = table.steps.contains(&Step::DelayAtFailpoint);
     let delay = has_delay.then(|| SimDuration::millis(*rng.pick(&DELAYS_IN_MS)));
-    PlannedProcedure { procedure: name.into(), servers, failpoint, delay }
+    PlannedProcedure {
+        procedure: name.into(),
+        servers,
+        failpoint: failpoint.unwrap_or_default(),
+        delay,
+    }
 }

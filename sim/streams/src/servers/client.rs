@@ -43,6 +43,8 @@ pub struct ServerClient {
     pub(super) number: u32,
     /// The first of its hosts.
     pub(super) server: NodeId,
+    /// With other hosts, the user's client is another object. So they last for a whole operation.
+    members: Vec<NodeId>,
 }
 
 /// A series of attempts, which must succeed soon after the faults have ended.
@@ -65,6 +67,7 @@ impl BlackBoxClient for ServerClient {
         if !self.may_operate() {
             return Box::pin(async {});
         }
+        self.members = self.load.members();
         Box::pin(async move { _ = self.call(&op).await })
     }
 }
@@ -77,7 +80,8 @@ impl ServerClient {
         number: u32,
         server: Option<NodeId>,
     ) -> ServerClient {
-        ServerClient { load, caller, env, number, server: server.unwrap_or(NodeId(1)) }
+        let members = load.members();
+        ServerClient { load, caller, env, number, server: server.unwrap_or(NodeId(1)), members }
     }
 
     /// Returns false if the setup has not finished, and reports that an operation is skipped.
@@ -91,7 +95,7 @@ impl ServerClient {
     }
 
     pub(super) async fn ask(&self, op: &MethodCall, old: &[u8]) -> (MethodOutcome, Bytes) {
-        let mut members = self.load.members();
+        let mut members = self.members.clone();
         members.sort_by_key(|it| *it < self.server);
         self.caller.ask(self.number, members.into_iter().map(host_name).collect(), op, old).await
     }
@@ -169,6 +173,7 @@ impl ServerClient {
         let calm_from = self.load.calm_from();
         let mut attempts = self.begin_attempts();
         self.server = subject;
+        self.members = self.load.members();
         loop {
             self.try_next_server();
             if self.env.now() < calm_from + PAUSE {
@@ -254,12 +259,22 @@ impl ServerClient {
         let ServerLoad { workload, state, .. } = &*load;
         let has = |name: &&str| workload.operations.contains_key(*name);
         let keys = lock(state).keys.clone();
+        self.members = load.members();
+        let mut known_after = Vec::new();
         for server in load.members() {
             self.server = server;
             for key in keys.iter().filter(|_| has(&GET)) {
                 self.insist(&[GET], key, &mut values).await?;
             }
             self.read_everything().await?;
+            known_after.push((server, lock(state).ready.known()));
+        }
+        // The earlier servers must also have what only a later one has revealed.
+        for (server, known) in known_after {
+            if known < lock(state).ready.known() {
+                self.server = server;
+                self.read_everything().await?;
+            }
         }
         // Otherwise a system could pass that refuses an operation, or all writes after a fault.
         let create = [PUT, APPEND].into_iter().find(has);

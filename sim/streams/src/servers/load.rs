@@ -119,8 +119,9 @@ impl ServerLoad {
         Time::ZERO + plans::end_of_faults(&self.plan).0.max(end)
     }
 
-    pub(super) fn is_undisturbed(&self) -> bool {
-        plans::is_undisturbed(&self.workload, &self.plan)
+    /// Other scenarios have procedures, which can disturb a system too.
+    pub(super) fn has_no_faults(&self) -> bool {
+        self.plan.scenario == plans::NO_FAULTS && plans::has_no_faults(&self.workload, &self.plan)
     }
 
     /// How long the last client retries an operation, if it begins now.
@@ -155,7 +156,7 @@ impl ServerLoad {
             Some(it) => format!("{it} exchanged no data with another server after {start}"),
             None => return,
         };
-        match self.is_undisturbed() {
+        match plans::is_undisturbed(&self.workload, &self.plan) {
             true => self.referee.violate(self.checks.real_work, idleness),
             false => self.referee.unreached(idleness),
         }

@@ -121,8 +121,13 @@ pub fn check(load: &ServerWorkload, plan: &Plan, operations: &str) -> Result<(),
 
 /// Whether this is an unchanged plan without faults, in which a system has no excuse to be idle.
 pub(crate) fn is_undisturbed(load: &ServerWorkload, plan: &Plan) -> bool {
+    plan.clients == draw(load, NO_FAULTS, plan.seed).clients && has_no_faults(load, plan)
+}
+
+/// Like [`is_undisturbed`], but the operations may differ, as they do in a shrunk plan.
+pub(crate) fn has_no_faults(load: &ServerWorkload, plan: &Plan) -> bool {
     let drawn = draw(load, NO_FAULTS, plan.seed);
-    (&plan.clients, &plan.script, &plan.faults) == (&drawn.clients, &drawn.script, &drawn.faults)
+    (&plan.script, &plan.faults) == (&drawn.script, &drawn.faults)
         && [CONNECTION_RESETS, NAME_FAILURES]
             .iter()
             .all(|it| !plan.settings().contains_key(it.name))

@@ -41,7 +41,7 @@ const COMPLETE_SET: &CheckInfo = &CheckInfo::external(
 
 const FENCING: &CheckInfo = &CheckInfo::external(
     "fencing",
-    "Each holder of a lock gets a higher token than all earlier ones, and without faults no two \
+    "Each holder of a lock gets a higher token than all earlier ones, and in `no-faults` no two \
      clients hold a lock at once",
     MANUAL,
     "A token must be durable before `Lock` returns it. Take it from a replicated counter, not from \
@@ -88,6 +88,14 @@ pub(super) struct ReadyState {
     cursors: BTreeMap<(u32, String), u64>,
     sets: BTreeMap<String, SetElements<Time>>,
     locks: BTreeMap<String, FencedLock>,
+}
+
+impl ReadyState {
+    /// The number of messages and elements that are known to exist.
+    pub(super) fn known(&self) -> usize {
+        let logs = self.logs.values().map(KafkaLog::known);
+        logs.chain(self.sets.values().map(SetElements::known)).sum()
+    }
 }
 
 /// Why a call has failed.
@@ -248,7 +256,7 @@ impl ServerClient {
         self.judge(FENCING, key, self.with_lock(key, |it| it.grant(self.number, token, earlier)));
         // A fault can end a lease early, and tokens exist to make that harmless.
         if let Some(holder) = self.with_lock(key, |it| it.holder.replace(self.number))
-            && self.load.is_undisturbed()
+            && self.load.has_no_faults()
         {
             let detail = format!("{} got the lock while C{holder} held it", self.name());
             self.judge(FENCING, key, Err(detail));

@@ -99,6 +99,7 @@ impl GuestFiles {
     pub fn close(&mut self, descriptor: u32) -> WasiResult {
         let OpenEntry { name, .. } = self.open.remove(&descriptor).ok_or(Errno::BadDescriptor)?;
         if name.starts_with(ORPHAN) && self.open.values().all(|other| other.name != name) {
+            self.detach_mappings(&name);
             self.instant.remove(&name)?;
         }
         Ok(())
@@ -199,7 +200,7 @@ impl GuestFiles {
         let shrinks = size < self.size(name)?;
         self.disk.truncate(name, size).await?;
         self.note_modification(name);
-        if shrinks {
+        if shrinks || self.has_writable_mapping(name) {
             self.note_change(name, size, None);
         }
         Ok(())

@@ -1,8 +1,8 @@
 //! Mapped files. The guest provides the memory, and the host copies each write into it.
 //!
 //! The host cannot see a store to a writable mapping. Instead it compares the mapping with its file
-//! before each call that others could notice. A kill loses the later stores, just as if it had come
-//! a little earlier.
+//! before each call that others could notice. A kill loses the later stores, as if it had come a
+//! little earlier, but it can separate the stores to two mappings.
 
 use super::failure::GuestStop;
 use super::files::{GuestFiles, PAGE, is_directory};
@@ -93,6 +93,15 @@ impl GuestFiles {
         Ok(self.mappings.remove(self.position_of(address)?))
     }
 
+    /// The mappings of a file that is gone keep their bytes, and no write reaches them.
+    pub(super) fn detach_mappings(&mut self, name: &str) {
+        self.mappings.iter_mut().filter(|it| it.name == name).for_each(|it| it.name.clear());
+    }
+
+    pub(super) fn has_writable_mapping(&self, name: &str) -> bool {
+        self.mappings.iter().any(|it| it.name == name && it.is_writable)
+    }
+
     /// Writes the stores of all mappings to their files. A write that fails is tried again at the
     /// next call, and only a sync of its file reports the error.
     pub(super) fn write_back(&mut self, memory: &mut GuestMemory<'_>) {
@@ -148,13 +157,16 @@ impl GuestFiles {
         memory: &mut GuestMemory<'_>,
     ) -> Result<(), GuestStop> {
         let Some((name, offset, bytes)) = self.unmapped_change.take() else { return Ok(()) };
-        for FileMapping { part, at, len, .. } in self.mappings.iter().filter(|it| it.name == name) {
+        for mapping in self.mappings.iter().filter(|it| it.name == name) {
+            let FileMapping { part, at, len, is_writable, .. } = mapping;
             let (start, held) = (offset.max(part.start), part.start + u64::from(*len));
             let end = bytes.as_ref().map_or(held, |it| part.end.min(offset + it.len() as u64));
-            if start >= end {
-                continue;
-            } else if end > held {
+            // A program can store to any part of its file, without a write that would be noticed.
+            let usable = if *is_writable { offset.min(part.end) } else { 0 };
+            if usable > held || end > held.max(start) {
                 return Err(GuestStop::LongMapping(name, len >> 20));
+            } else if start >= end {
+                continue;
             }
             let place = memory.free_slice(at + (start - part.start) as u32, (end - start) as u32);
             let place = place.ok().expect("`map` has used this memory");

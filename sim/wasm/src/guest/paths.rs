@@ -152,8 +152,7 @@ impl GuestFiles {
             file.write_at(0, &content)?;
             self.redirect(name, &copy);
         }
-        // A mapping without a descriptor keeps its bytes, and no write reaches it.
-        self.mappings.iter_mut().filter(|it| it.name == name).for_each(|it| it.name.clear());
+        self.detach_mappings(name);
         Ok(())
     }
 

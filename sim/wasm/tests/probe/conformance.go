@@ -191,6 +191,23 @@ func probeLocksAndMappings() {
 		seen := string(mapped)
 		return all(seen, syscall.Munmap(mapped), content("f"))
 	})
+	try("mmap-removed-file", func() any {
+		removed := func(name string) *os.File {
+			file := must(os.Create(name))
+			must(file.WriteString(name))
+			check(os.Remove(name))
+			return file
+		}
+		first := removed("first")
+		mapped := must(syscall.Mmap(fd(first), 0, 5, syscall.PROT_WRITE, syscall.MAP_SHARED))
+		check(first.Close())
+		second := removed("second")
+		defer second.Close()
+		mapped[0] = 'j'
+		read := make([]byte, 6)
+		must(second.ReadAt(read, 0))
+		return all(string(read), syscall.Munmap(mapped))
+	})
 	try("mmap-read-only-file", func() any { return errorOf(writable(os.O_RDONLY, syscall.MAP_SHARED)) })
 	try("mremap", func() any {
 		const mayMove = 1

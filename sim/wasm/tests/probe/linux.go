@@ -19,7 +19,8 @@ import (
 
 var partsForLinux = map[string]func(){
 	"process": process, "listing": listing, "locks": locks, "mapping": mapping,
-	"server-sync": syncs, "server-sockets": sockets, "server-state": state, "server-pages": pages,
+	"growing-mapping": growingMapping,
+	"server-sync":     syncs, "server-sockets": sockets, "server-state": state, "server-pages": pages,
 	"server-options": socketOptions, "server-full": fullDisk, "server-failing": failingDisk,
 	"step": clockStep, "server-conformance": conformance, "server-stores": stores,
 }
@@ -71,6 +72,13 @@ func mapping() {
 	file.Truncate(6)
 	fmt.Printf("%q %v\n", mapped[:7], err)
 	file.WriteAt([]byte("far"), 17<<20)
+}
+
+func growingMapping() {
+	file := must(os.Create("db"))
+	must(syscall.Mmap(fd(file), 0, 64<<20, syscall.PROT_WRITE, syscall.MAP_SHARED))
+	fmt.Println(file.Truncate(1 << 20))
+	file.Truncate(17 << 20)
 }
 
 // The first start stores two bytes in a mapping, and calls msync only for the first.
