@@ -93,6 +93,7 @@ import "github.com/antithesishq/antithesis-sdk-go/assert"
 func init() {
     assert.Always(bug != "broken", "The broker is sound", nil)
     assert.Sometimes(false, "The journal is torn", nil)
+    onError = func() { assert.Always(false, "The disk works", nil) }
 }"#;
 
 fn check_assertions(home: &Path) {
@@ -115,6 +116,8 @@ fn check_assertions(home: &Path) {
     let report =
         ["VIOLATED sdk-assertion", "violates assert.Always: The broker is sound", "a.go:3"];
     with_change(home, ["none", "broken"], run, 1, &report);
+    let excused = ["after a fault of its disk, S", "violates assert.Always: The disk works"];
+    lab(home, "replay failed-syncs --trace --disable fencing", 0, &excused);
 }
 
 /// One test does all three, so that the programs are built as seldom as possible.

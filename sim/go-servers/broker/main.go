@@ -23,10 +23,13 @@ var (
 	// The values of each kind and key, such as "log/k0". A lock has one value for each grant.
 	lists  = map[string][]string{}
 	leases = map[string]time.Time{}
+	// A test replaces this.
+	onError = func() {}
 )
 
 func must[T any](value T, err error) T {
 	if err != nil {
+		onError()
 		panic(err)
 	}
 	return value

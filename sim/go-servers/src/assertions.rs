@@ -1,6 +1,7 @@
 //! The assertions of Antithesis's Go SDK, which writes their results to a file if it is asked to.
 
 use crate::checks::ASSERTION;
+use labrpc::NodeId;
 use serde::Deserialize;
 use serde_json::Value;
 use sim::system::black_box::Referee;
@@ -90,8 +91,13 @@ struct Location {
     begin_line: u64,
 }
 
-/// Reports an assertion that `program` has violated. Returns the message of one that holds.
-pub(crate) fn judge(record: &[u8], program: &str, referee: &dyn Referee) -> Option<String> {
+/// Reports an assertion that a server or the client has violated. Returns the message of one that
+/// holds.
+pub(crate) fn judge(
+    record: &[u8],
+    server: Option<NodeId>,
+    referee: &dyn Referee,
+) -> Option<String> {
     // The SDK has other kinds of records too.
     let it = serde_json::from_slice::<Record>(record).ok()?.antithesis_assert;
     let message = shown(it.message.as_bytes());
@@ -102,9 +108,15 @@ pub(crate) fn judge(record: &[u8], program: &str, referee: &dyn Referee) -> Opti
             Value::Null => String::new(),
             details => format!("\n  {}", shown(details.to_string().as_bytes())),
         };
+        let program = server.map_or("the client".into(), |it| it.to_string());
         // A signature ignores quoted text, so the message has no quotes.
-        let detail = format!("{program} violates assert.{kind}: {message}\n  at {place}{details}");
-        referee.violate(ASSERTION, detail);
+        let headline = format!("{program} violates assert.{kind}: {message}");
+        // Programs assert that their disks work.
+        if server.is_some_and(|it| referee.has_disk_excuse(it)) {
+            referee.note(server, &format!("after a fault of its disk, {headline}"));
+        } else {
+            referee.violate(ASSERTION, format!("{headline}\n  at {place}{details}"));
+        }
     }
     (it.hit && it.condition).then_some(message)
 }

@@ -44,7 +44,7 @@ impl ClientGuest {
         }
         let (program, receiver, referee) = (self.program, self.clone(), self.referee.clone());
         let input = self.input.clone();
-        let machine = program.machine(network.attach(&env), situations.reader("the client".into()));
+        let machine = program.machine(network.attach(&env), situations.reader(None));
         let client = &program.built().client;
         let setup = GuestSetup { input, ..client.setup("client".into(), referee.now()) };
         env.clone().spawn(async move {

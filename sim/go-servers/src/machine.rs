@@ -175,7 +175,7 @@ impl ServerMachine {
             earlier_starts,
             metadata: self.metadata.clone(),
             control: self.control.clone(),
-            ..program.machine(streams.clone(), self.situations.reader(node.to_string()))
+            ..program.machine(streams.clone(), self.situations.reader(Some(*node)))
         };
         let run = built.module.run_on_machine(env.clone(), (setup, probes, machine), |_| Ok(()));
         let kill = self.wait_for(|it| it.order == Order::Kill);

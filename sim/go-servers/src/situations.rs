@@ -2,7 +2,7 @@
 
 use crate::assertions;
 use crate::program::ServerProgram;
-use labrpc::lock;
+use labrpc::{NodeId, lock};
 use sim::internal::missed_situation;
 use sim::system::black_box::Referee;
 use sim_wasm::internal::OutputReader;
@@ -23,9 +23,9 @@ impl AwaitedSituations {
         AwaitedSituations { missing: Mutex::new(all.collect()), referee }
     }
 
-    /// The reader for the program that reports call by this name.
-    pub(crate) fn reader(self: &Arc<Self>, program: String) -> Arc<dyn OutputReader> {
-        Arc::new(ProgramReader { situations: self.clone(), program })
+    /// The reader for the program of a server, or else for that of the clients.
+    pub(crate) fn reader(self: &Arc<Self>, server: Option<NodeId>) -> Arc<dyn OutputReader> {
+        Arc::new(ProgramReader { situations: self.clone(), server })
     }
 
     /// Call this at the end of a run.
@@ -37,7 +37,7 @@ impl AwaitedSituations {
 
 struct ProgramReader {
     situations: Arc<AwaitedSituations>,
-    program: String,
+    server: Option<NodeId>,
 }
 
 impl OutputReader for ProgramReader {
@@ -47,7 +47,7 @@ impl OutputReader for ProgramReader {
 
     fn read_assertion(&self, record: &[u8]) {
         let AwaitedSituations { missing, referee } = &*self.situations;
-        if let Some(message) = assertions::judge(record, &self.program, &**referee) {
+        if let Some(message) = assertions::judge(record, self.server, &**referee) {
             lock(missing).remove(&message);
         }
     }

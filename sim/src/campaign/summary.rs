@@ -208,6 +208,9 @@ impl CampaignSummary {
         let seconds = self.took.as_secs_f64().max(0.001);
         let speed = match self.runs - self.resumed {
             0 | 1 => String::new(),
+            runs if (runs as f64) < seconds => {
+                format!(" ({:.2} per second)", runs as f64 / seconds)
+            }
             runs => format!(" ({:.0} per second)", runs as f64 / seconds),
         };
         let _ = writeln!(

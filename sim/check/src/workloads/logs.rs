@@ -33,11 +33,6 @@ impl KafkaLog {
         self.sent.len()
     }
 
-    /// The number of messages whose offsets are known.
-    pub fn known(&self) -> usize {
-        self.offsets.len()
-    }
-
     pub fn refused(&mut self, message: u64) -> Result<(), String> {
         let record = self.sent.entry(message).or_default();
         record.is_refused = true;

@@ -25,11 +25,6 @@ impl<T: Copy + Ord + Display> SetElements<T> {
         self.0[element].known.get_or_insert(now);
     }
 
-    /// The number of elements that were acknowledged or read.
-    pub fn known(&self) -> usize {
-        self.0.iter().filter(|it| it.known.is_some()).count()
-    }
-
     /// Each value is a number, or the text of something else that the read has returned.
     pub fn read(
         &mut self,

@@ -194,6 +194,12 @@ pub trait Referee: Send + Sync {
         false
     }
 
+    /// Whether a fault of its disk justifies it if the program on this server gives up.
+    #[doc(hidden)]
+    fn has_disk_excuse(&self, _server: NodeId) -> bool {
+        false
+    }
+
     /// Reports that the program on `env` has exited or panicked, and returns whether a fault of its
     /// disk justifies that. If so, the boot ends, and the runner decides when to start another.
     #[doc(hidden)]

@@ -176,7 +176,7 @@ impl ServerClient {
         self.members = self.load.members();
         loop {
             self.try_next_server();
-            if self.env.now() < calm_from + PAUSE {
+            if self.load.referee.now() < calm_from + PAUSE {
                 attempts = self.begin_attempts();
             }
             let Err(why) = self.call(&op).await else { return true };
@@ -260,21 +260,12 @@ impl ServerClient {
         let has = |name: &&str| workload.operations.contains_key(*name);
         let keys = lock(state).keys.clone();
         self.members = load.members();
-        let mut known_after = Vec::new();
         for server in load.members() {
             self.server = server;
             for key in keys.iter().filter(|_| has(&GET)) {
                 self.insist(&[GET], key, &mut values).await?;
             }
             self.read_everything().await?;
-            known_after.push((server, lock(state).ready.known()));
-        }
-        // The earlier servers must also have what only a later one has revealed.
-        for (server, known) in known_after {
-            if known < lock(state).ready.known() {
-                self.server = server;
-                self.read_everything().await?;
-            }
         }
         // Otherwise a system could pass that refuses an operation, or all writes after a fault.
         let create = [PUT, APPEND].into_iter().find(has);
@@ -290,6 +281,11 @@ impl ServerClient {
                         .await?;
                 }
             }
+        }
+        // Each server must also have those writes, and what only another server had revealed.
+        for server in load.members() {
+            self.server = server;
+            self.read_everything().await?;
         }
         self.server = load.members().first().copied().unwrap_or(NodeId(1));
         if has(&GET) {

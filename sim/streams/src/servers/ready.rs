@@ -90,14 +90,6 @@ pub(super) struct ReadyState {
     locks: BTreeMap<String, FencedLock>,
 }
 
-impl ReadyState {
-    /// The number of messages and elements that are known to exist.
-    pub(super) fn known(&self) -> usize {
-        let logs = self.logs.values().map(KafkaLog::known);
-        logs.chain(self.sets.values().map(SetElements::known)).sum()
-    }
-}
-
 /// Why a call has failed.
 struct Refusal {
     why: String,

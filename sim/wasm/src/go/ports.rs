@@ -61,6 +61,8 @@ struct LinuxBuild {
     toolchain: Toolchain,
     /// The functions of `syscall` that exist mainly so that programs compile.
     added_functions: BTreeSet<String>,
+    /// The source of the errors and signals of `syscall`.
+    constants: String,
 }
 
 impl LinuxBuild {
@@ -140,7 +142,9 @@ impl GoBuild {
         self.overlay.extend(files.into_iter().map(|it| (it.0, Some(it.1))));
         let packages = native.linux_packages(&toolchain.tags_with("purego,noasm"), "0")?;
         let replaced = native.replaced_texts(&toolchain)?;
-        let linux = LinuxBuild { packages, replaced, toolchain, added_functions };
+        let constants = toolchain.goroot.join("src/syscall/zerrors_linux_amd64.go");
+        let constants = std::fs::read_to_string(constants).map_err(|why| self.refusal(why))?;
+        let linux = LinuxBuild { packages, replaced, toolchain, added_functions, constants };
         let wasi = self.packages(&[], &[])?;
         let own = wasi.values().filter(|it| linux.is_needed_by(it));
         // Portable files that work are better than files for Linux whose calls would fail.
@@ -258,7 +262,8 @@ impl GoBuild {
         }
         for name in &package.go_files {
             let text = linux.read(&package.dir.join(name)).map_err(failed)?;
-            let text = without_constraints(&if is_unix { portable_unix(&text) } else { text });
+            let text = if is_unix { portable_unix(&text, &linux.constants) } else { text };
+            let text = without_constraints(&text);
             // The end of a name can be a constraint too.
             let name = name.replace("_linux.go", "_linux_.go").replace("_amd64.go", "_amd64_.go");
             self.overlay.insert(directory.join(name), Some(format!("{text}\n")));
@@ -351,7 +356,7 @@ fn without_constraints(text: &str) -> String {
 }
 
 /// Gives the errors and signals the numbers of WASI, and drops what [`UNIX_ADDITIONS`] has.
-fn portable_unix(text: &str) -> String {
+fn portable_unix(text: &str, constants: &str) -> String {
     let is_replaced = |name: &str| UNIX_ADDITIONS.contains(&format!("func {name}("));
     let edited = |line: &str| {
         if let Some((name, rest)) = line.strip_prefix("func ").and_then(|it| it.split_once('('))
@@ -365,10 +370,10 @@ fn portable_unix(text: &str) -> String {
         match Vec::from_iter(line.split_whitespace())[..] {
             ["//go:linkname" | "//go:noescape", ..] => String::new(),
             // The package `syscall` lacks the newest errors.
-            ["EHWPOISON" | "EFSBADCRC" | "EFSCORRUPTED", ..] => line.into(),
             [name, "=", value]
-                if value.starts_with("syscall.Errno(0x")
-                    || value.starts_with("syscall.Signal(0x") =>
+                if (value.starts_with("syscall.Errno(0x")
+                    || value.starts_with("syscall.Signal(0x"))
+                    && constants.contains(&format!("\t{name} ")) =>
             {
                 format!("\t{name} = syscall.{name}")
             }
@@ -376,4 +381,11 @@ fn portable_unix(text: &str) -> String {
         }
     };
     Vec::from_iter(text.lines().map(edited)).join("\n")
+}
+
+#[test]
+fn an_error_that_syscall_lacks_keeps_its_number() {
+    let unix = "\tEIO    = syscall.Errno(0x5)\n\tEFTYPE = syscall.Errno(0x86)";
+    let ported = portable_unix(unix, "\tEIO = Errno(0x5)");
+    assert_eq!(ported, "\tEIO = syscall.EIO\n\tEFTYPE = syscall.Errno(0x86)");
 }

@@ -29,6 +29,8 @@ pub struct GuestClock {
     wall: u64,
     wall_step: u64,
     last_wall_time: Arc<AtomicU64>,
+    /// The last reading of the monotonic clock, if no two may be equal.
+    last_monotonic: Option<u64>,
     /// A real timer fires a little late, and a program may test `elapsed > timeout` after it.
     lateness: Duration,
 }
@@ -51,8 +53,14 @@ impl GuestClock {
             wall,
             wall_step,
             last_wall_time,
+            last_monotonic: None,
             lateness,
         }
+    }
+
+    /// On Linux, `time.Since` is never zero in practice, and servers rely on that.
+    pub fn make_readings_distinct(&mut self) {
+        self.last_monotonic = Some(0);
     }
 
     /// In nanoseconds. All clocks but the wall clock show the same time.
@@ -65,7 +73,14 @@ impl GuestClock {
             self.wall += self.wall_step;
             self.last_wall_time.store(self.wall + self.elapsed(), Relaxed);
         }
-        self.shown(clock)
+        let shown = self.shown(clock);
+        match &mut self.last_monotonic {
+            Some(last) if clock != WALL_CLOCK => {
+                *last = shown.max(*last + 1);
+                *last
+            }
+            _ => shown,
+        }
     }
 
     /// What the wall clock shows. This is not a reading, so it moves no clock.

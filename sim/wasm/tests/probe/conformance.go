@@ -222,6 +222,11 @@ func probeLocksAndMappings() {
 }
 
 func probeProcess() {
+	try("time-passes", func() any {
+		start := time.Now()
+		os.Stat("missing")
+		return time.Since(start) > 0
+	})
 	try("error-texts", func() any {
 		return all(syscall.EIO, syscall.ENOSPC, syscall.EMFILE, syscall.ENOTSUP, syscall.EHOSTDOWN)
 	})

@@ -78,13 +78,18 @@ impl Referee for RunReferee {
         self.shared.upgrade().is_some_and(|it| !it.spec.lock_delays.is_empty())
     }
 
+    fn has_disk_excuse(&self, server: NodeId) -> bool {
+        self.lab.with_ledger(|ledger| {
+            ledger.spec.settings.get(DISK_FAULTS_EXCUSE_EXITS.name) == Some(&1)
+                && (ledger.ever_damaged.contains(&server)
+                    || ledger.disk_faults.may_have_noticed(server))
+        })
+    }
+
     fn excuses_exit(&self, env: &Env, why: &str) -> bool {
         let node = env.id();
         let is_damaged = self.lab.with_ledger(|ledger| ledger.ever_damaged.contains(&node));
-        let is_excused = self.lab.with_ledger(|ledger| {
-            ledger.spec.settings.get(DISK_FAULTS_EXCUSE_EXITS.name) == Some(&1)
-                && (is_damaged || ledger.disk_faults.may_have_noticed(node))
-        });
+        let is_excused = self.has_disk_excuse(node);
         if is_excused && self.boot_of(node) == Some(env.boot().0) {
             let why = why.lines().next().unwrap_or_default();
             self.lab.note(Some(node), &format!("EXITS after a fault of its disk: {why}"));
