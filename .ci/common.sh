@@ -115,6 +115,8 @@ install_tools() {
   [ -d /usr/share/gocode/src/go.etcd.io/etcd ] || missing+=(golang-etcd-server-dev)
   [ -d /usr/share/gocode/src/github.com/hashicorp/serf ] ||
     missing+=(golang-github-hashicorp-serf-dev)
+  [ -d /usr/share/gocode/src/github.com/nats-io/nats-server ] ||
+    missing+=(golang-github-nats-io-{nats-server,go-nats}-dev)
   [ ${#missing[@]} -eq 0 ] || from_debian "${missing[@]}"
   if ! command -v cargo > /dev/null; then
     curl --proto '=https' --tlsv1.2 -sSf https://sh.rustup.rs | sh -s -- -y --profile minimal

@@ -48,9 +48,10 @@ inputs() {
         jq -r '.packages[].manifest_path | rtrimstr("/Cargo.toml")'
       sources --manifest-path adapters/Cargo.toml --workspace --edges dev
       paths adapters/{.cargo,Cargo.toml,Cargo.lock,check.sh} ;;
-    etcd | serf)
+    etcd | nats | serf)
       sources -p go-servers
-      paths "adapters/$1" cli/{Cargo.toml,src/main.rs,src/system.rs} scripts/hunt-library.sh ;;
+      paths "adapters/$1" adapters/go-server.sh scripts/hunt-library.sh
+      paths cli/{Cargo.toml,src/main.rs,src/system.rs} ;;
     # `slow` and `soak` run tests of all packages. `.ci/run` has the tests that read the manual.
     *) paths . ':!docs' ':!*.md' ':!.github' ;;
   esac

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Builds the adapter of a Raft library against a release or a checkout, and hunts for bugs.
+# Builds the adapter of a library or a server against a release or a checkout, and hunts for bugs.
 # The exit codes are those of `hunt`; 2 also means that the library could not be built.
 set -euo pipefail
 
-libraries="raft-rs|openraft|hashicorp|etcd-raft|etcd"
+libraries="raft-rs|openraft|hashicorp|etcd-raft|etcd|etcd-single|nats"
 usage="usage: scripts/hunt-library.sh $libraries VERSION|DIR [options of hunt]"
 fail() { echo "error: $*" >&2; exit 2; }
 
@@ -13,8 +13,9 @@ esac
 [ $# -ge 2 ] || fail "name a library, and its version or the directory of its checkout; $usage"
 library=$1 version=$2
 shift 2
-if [ "$library" = etcd ]; then exec "$(dirname "$0")/../adapters/etcd/hunt.sh" "$version" "$@"; fi
 case $library in
+  etcd | nats) exec "$(dirname "$0")/../adapters/$library/hunt.sh" "$version" "$@" ;;
+  etcd-single) DESCRIPTION=single.toml exec "$(dirname "$0")/../adapters/etcd/hunt.sh" "$version" "$@" ;;
   raft-rs) crate=raft supported="0.7.0" pattern='^0\.7\.0$' ;;
   openraft)
     crate=openraft supported="0.9 from 0.9.7 on, and 0.10 from 0.10.2 on"

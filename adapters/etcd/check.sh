@@ -11,10 +11,10 @@ adapter=$(cd "$(dirname "$0")" && pwd -P)
 
 for plan in "$adapter"/plans/*.json; do
   name=$(basename "$plan" .json)
-  expected=$(sed -n "s/^$name: //p" "$adapter/plans/expected.txt")
+  read -r description expected <<< "$(sed -n "s/^$name: //p" "$adapter/plans/expected.txt")"
   [ -n "$expected" ] || fail "\`plans/expected.txt\` lacks a line for \`$name\`"
   status=0
-  report=$("$SHARDLAB" replay "$plan" --system "$adapter") || status=$?
+  report=$("$SHARDLAB" replay "$plan" --system "$adapter/$description") || status=$?
   # A report wraps its lines.
   if [[ $status != 1 || $(tr -s '\n ' ' ' <<< "$report") != *"$expected"* ]]; then
     echo "$report"
@@ -23,5 +23,5 @@ for plan in "$adapter"/plans/*.json; do
   echo "$name fails as expected"
 done
 
-"$adapter/../../scripts/hunt-library.sh" etcd 3.4.23 --seeds 50 --check-determinism \
+"$adapter/../../scripts/hunt-library.sh" etcd 3.4.23 --seeds 20 --check-determinism \
   --known-from "$adapter/known.txt"

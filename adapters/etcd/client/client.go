@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"sync"
+	"sync/atomic"
 
 	clientv3 "go.etcd.io/etcd/clientv3"
 	"go.etcd.io/etcd/etcdserver/api/v3rpc/rpctypes"
@@ -16,15 +17,24 @@ type Client struct {
 	etcd    *clientv3.Client
 	hosts   []string
 	watches []*watch
+	// The lease of the lock that it has got last.
+	lock clientv3.LeaseID
 }
 
 var (
 	// For each host, the client that talks to no other.
-	pinned sync.Map
-	report func(check, detail string)
+	pinned        sync.Map
+	report        func(check, detail string)
+	hasRefusedTxn atomic.Bool
 )
 
-func failf(check, format string, values ...any) { report(check, fmt.Sprintf(format, values...)) }
+func failf(check, format string, values ...any) {
+	// One known bug lets the members diverge, which any check can notice first.
+	if hasRefusedTxn.Load() {
+		format += ", after a transaction has failed at a compacted revision"
+	}
+	report(check, fmt.Sprintf(format, values...))
+}
 
 // Connect pins the first client of each host to it. All others use every member.
 func Connect(hosts []string, fail func(check, detail string)) (*Client, error) {
@@ -124,6 +134,24 @@ func (c *Client) Range(ctx context.Context, _, value string) (string, error) {
 	return fmt.Sprint("all keys at revision ", revision), err
 }
 
+// WriteAndRange puts a key, and reads at an earlier revision in the same transaction.
+func (c *Client) WriteAndRange(ctx context.Context, _, value string) (string, error) {
+	floor := history.newest()
+	revision := pick(value, floor, floor, floor-2, floor-10)
+	if revision < 1 {
+		revision = 1
+	}
+	reply, err := c.etcd.Txn(ctx).Then(clientv3.OpGet("mark", clientv3.WithRev(revision)), clientv3.OpPut("mark", value)).Commit()
+	if errors.Is(err, rpctypes.ErrCompacted) {
+		hasRefusedTxn.Store(true)
+		return fmt.Sprintf("refused, because revision %d is compacted", revision), nil
+	} else if err != nil {
+		return "", err
+	}
+	history.answered(floor, reply.Header.Revision, change{"mark": value})
+	return fmt.Sprint("written at revision ", reply.Header.Revision), nil
+}
+
 // readAll reads the latest state for a revision below 1, and returns the revision of the state.
 func (c *Client) readAll(ctx context.Context, revision int64) (int64, error) {
 	floor := history.newest()
@@ -161,8 +189,12 @@ func (c *Client) Defragment(ctx context.Context, _, _ string) (string, error) {
 	return "done at " + c.etcd.Endpoints()[0], err
 }
 
-// Converge reads from each member, and succeeds when each open watch has seen the last revision.
+// Converge reads from each member. It succeeds when all leases have expired, and each open watch
+// has seen the last revision.
 func (c *Client) Converge(ctx context.Context, _, _ string) (string, error) {
+	if err := c.unexpired(ctx); err != nil {
+		return "", err
+	}
 	for _, host := range c.hosts {
 		only, err := member(host, c.hosts)
 		if err == nil {

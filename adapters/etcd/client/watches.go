@@ -7,11 +7,18 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	clientv3 "go.etcd.io/etcd/clientv3"
+	pb "go.etcd.io/etcd/etcdserver/etcdserverpb"
 )
 
-const watchesPerClient = 2
+const (
+	watchesPerClient = 2
+	// A member queues 128 replies for each stream.
+	crowdSize  = 150
+	crowdPause = 200 * time.Millisecond
+)
 
 type watch struct {
 	name   string
@@ -20,6 +27,8 @@ type watch struct {
 	cancel context.CancelFunc
 	// The revision of the last progress notification, or 0 if an event has followed it.
 	notified int64
+	// Whether it is one of so many that it prints nothing.
+	isQuiet bool
 }
 
 var openWatches sync.Map
@@ -55,11 +64,51 @@ func (c *Client) RequestProgress(ctx context.Context, _, _ string) (string, erro
 	return "asked", c.etcd.RequestProgress(ctx)
 }
 
+// WatchSlowly opens a crowd of watches on one stream, and reads their replies only after a while.
+// It uses gRPC itself, because the client library always reads at once.
+func (c *Client) WatchSlowly(_ context.Context, _, value string) (string, error) {
+	newest := history.newest()
+	start := pick(value, history.compaction(), newest-8, newest-2, newest+1)
+	if start < 2 {
+		start = 2
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 2*crowdPause)
+	go func() {
+		defer cancel()
+		stream, err := pb.NewWatchClient(c.etcd.ActiveConnection()).Watch(ctx)
+		crowd := map[int64]*watch{}
+		for id := int64(1); id <= crowdSize && err == nil; id++ {
+			crowd[id] = &watch{start: start, isQuiet: true}
+			crowd[id].next.Store(start)
+			create := &pb.WatchCreateRequest{WatchId: id, Key: []byte{0}, RangeEnd: []byte{0}, StartRevision: start}
+			err = stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create}})
+		}
+		time.Sleep(crowdPause)
+		for err == nil {
+			var reply *pb.WatchResponse
+			if reply, err = stream.Recv(); err == nil && len(reply.Events) > 0 {
+				var response clientv3.WatchResponse
+				for _, event := range reply.Events {
+					response.Events = append(response.Events, (*clientv3.Event)(event))
+				}
+				crowd[reply.WatchId].receive(response)
+			}
+		}
+	}()
+	return fmt.Sprint(crowdSize, " watches from revision ", start), nil
+}
+
+func (w *watch) logf(format string, values ...any) {
+	if !w.isQuiet {
+		fmt.Printf("watch %s %s\n", w.name, fmt.Sprintf(format, values...))
+	}
+}
+
 func (w *watch) receive(reply clientv3.WatchResponse) {
 	if err := reply.Err(); err != nil {
-		fmt.Printf("watch %s ends: %v\n", w.name, err)
+		w.logf("ends: %v", err)
 	} else if reply.IsProgressNotify() {
-		fmt.Printf("watch %s has progressed to revision %d\n", w.name, reply.Header.Revision)
+		w.logf("has progressed to revision %d", reply.Header.Revision)
 		w.notified = reply.Header.Revision
 		if next := w.next.Load(); reply.Header.Revision >= next {
 			failf("watch-progress", "a watch is notified of revision %d before it has the events of revision %d", reply.Header.Revision, next)
@@ -73,7 +122,7 @@ func (w *watch) receive(reply clientv3.WatchResponse) {
 			}
 			made[string(events[0].Kv.Key)] = string(events[0].Kv.Value)
 		}
-		fmt.Printf("watch %s gets revision %d: %v\n", w.name, revision, made)
+		w.logf("gets revision %d: %v", revision, made)
 		next := w.next.Swap(revision + 1)
 		// A client that reconnects resumes at the revision of a notification, or at the next one.
 		switch followsProgress := w.notified > 0 && (revision == w.notified || revision == w.notified+1); {

@@ -1,9 +1,10 @@
-// Package controls shows the findings in etcd 3.4.23 without the simulator, on an embedded member.
+// Package controls shows the findings in etcd 3.4.23 without the simulator, on embedded members.
 // A test passes if the bug is present.
 package controls
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
@@ -16,10 +17,11 @@ import (
 )
 
 const settings = `
+name: NAME
 data-dir: DATA
 listen-peer-urls: PEER
 initial-advertise-peer-urls: PEER
-initial-cluster: default=PEER
+initial-cluster: ALL
 listen-client-urls: CLIENT
 advertise-client-urls: CLIENT
 heartbeat-interval: 10
@@ -28,7 +30,7 @@ logger: zap
 log-level: error
 `
 
-// A member is a whole cluster, with a client that outlives its restarts.
+// A member has a client that outlives its restarts.
 type member struct {
 	*clientv3.Client
 	ctx    context.Context
@@ -54,30 +56,44 @@ func expect[T comparable](t *testing.T, what string, found, wanted T) {
 	}
 }
 
-func freeURLs() (urls [2]string) {
-	for i := range urls {
+func freeURLs(count int) (urls []string) {
+	for len(urls) < count {
 		listener := must(net.Listen("tcp", "127.0.0.1:0"))
 		defer listener.Close()
-		urls[i] = "http://" + listener.Addr().String()
+		urls = append(urls, "http://"+listener.Addr().String())
 	}
 	return urls
 }
 
-func newMember(t *testing.T) *member {
-	// The keys of the file are the same in all of 3.4, unlike the fields of embed.Config.
-	file, urls := filepath.Join(t.TempDir(), "etcd.yml"), freeURLs()
-	filled := strings.NewReplacer("DATA", file+".data", "PEER", urls[0], "CLIENT", urls[1])
-	check(os.WriteFile(file, []byte(filled.Replace(settings)), 0o600))
+func newMember(t *testing.T) *member { return newCluster(t, 1)[0] }
+
+func newCluster(t *testing.T, size int) (members []*member) {
+	urls := freeURLs(2 * size)
+	var peers []string
+	for i, url := range urls[:size] {
+		peers = append(peers, fmt.Sprint(i, "=", url))
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	m := &member{ctx: ctx, config: must(embed.ConfigFromFile(file))}
-	m.start()
-	m.Client = must(clientv3.NewFromURL(urls[1]))
-	t.Cleanup(func() {
-		cancel()
-		m.Close()
-		m.stop()
-	})
-	return m
+	t.Cleanup(cancel)
+	for i, url := range urls[size:] {
+		// The keys of the file are the same in all of 3.4, unlike the fields of embed.Config.
+		file := filepath.Join(t.TempDir(), "etcd.yml")
+		filled := strings.NewReplacer("NAME", fmt.Sprintf(`"%d"`, i), "DATA", file+".data",
+			"PEER", urls[i], "CLIENT", url, "ALL", strings.Join(peers, ","))
+		check(os.WriteFile(file, []byte(filled.Replace(settings)), 0o600))
+		m := &member{ctx: ctx, config: must(embed.ConfigFromFile(file))}
+		m.etcd = must(embed.StartEtcd(m.config))
+		m.Client = must(clientv3.NewFromURL(url))
+		t.Cleanup(func() {
+			m.Close()
+			m.stop()
+		})
+		members = append(members, m)
+	}
+	for _, m := range members {
+		<-m.etcd.Server.ReadyNotify()
+	}
+	return members
 }
 
 func (m *member) start() {

@@ -11,11 +11,18 @@ import (
 	"go.uber.org/zap"
 )
 
-func TestSnapshotRewindsWatch(t *testing.T) {
+func newStore(t *testing.T) (mvcc.ConsistentWatchableKV, backend.Backend) {
 	db := backend.NewDefaultBackend(filepath.Join(t.TempDir(), "db"))
-	defer db.Close()
 	store := mvcc.New(zap.NewNop(), db, &lease.FakeLessor{}, nil, nil, mvcc.StoreConfig{})
-	defer store.Close()
+	t.Cleanup(func() {
+		store.Close()
+		db.Close()
+	})
+	return store, db
+}
+
+func TestSnapshotRewindsWatch(t *testing.T) {
+	store, db := newStore(t)
 	stream := store.NewWatchStream()
 	defer stream.Close()
 	must(stream.Watch(0, []byte("key"), nil, 0))

@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"go.etcd.io/etcd/clientv3"
+	"go.etcd.io/etcd/lease"
+	"go.etcd.io/etcd/pkg/traceutil"
 )
 
 func TestCompactionDropsDelete(t *testing.T) {
@@ -54,4 +56,29 @@ func TestProgressRewindsWatch(t *testing.T) {
 	m.stop()
 	m.start()
 	expect(t, "the first event", nextEvent(watch), 2)
+}
+
+func TestSlowWatchMissesCompaction(t *testing.T) {
+	store, _ := newStore(t)
+	put := func() int64 { return store.Put([]byte("key"), []byte("value"), lease.NoLease) }
+	first := put()
+	<-must(store.Compact(traceutil.TODO(), put()))
+	slow, other := store.NewWatchStream(), store.NewWatchStream()
+	defer slow.Close()
+	defer other.Close()
+	idle := must(slow.Watch(0, []byte("idle"), nil, 0))
+	for len(slow.Chan()) < cap(slow.Chan()) {
+		slow.RequestProgress(idle)
+	}
+	must(slow.Watch(0, []byte("key"), nil, first))
+	// When this watch gets its event, the store has looked at the one above too.
+	must(other.Watch(0, []byte("key"), nil, first+1))
+	<-other.Chan()
+	for i := 0; i < cap(slow.Chan()); i++ {
+		<-slow.Chan()
+	}
+	put()
+	reply := <-slow.Chan()
+	expect(t, "the reported compaction", reply.CompactRevision, 0)
+	expect(t, "the gap", reply.Events[0].Kv.ModRevision > first, true)
 }

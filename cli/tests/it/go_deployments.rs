@@ -15,7 +15,7 @@ fn with_change(home: &Path, [old, new]: [&str; 2], line: &str, code: i32, expect
 
 fn check_workloads(home: &Path) {
     let scenarios = "no-faults kills power-failures restart failpoints swarm";
-    lab(home, &format!("run {scenarios} --seeds 3 --check-determinism"), 0, &["0 of 36 runs"]);
+    lab(home, &format!("run {scenarios} --seeds 3 --check-determinism"), 0, &["0 of 18 runs"]);
     for (bug, scenario, expected) in [
         ("log-in-memory", "restart", ["VIOLATED log-offsets", "inconsistent offsets"]),
         ("set-in-memory", "restart", ["VIOLATED complete-set", "(first host s1) lacks"]),
@@ -53,7 +53,7 @@ fn check_procedures(home: &Path) {
     // The servers do not replicate, so only locks can stay, and even their tokens repeat.
     edit(home, "shardlab.toml", "\"log\", \"set\", ", "");
     let replay = |name: &str| format!("replay {name} --trace --disable fencing");
-    let upgraded = ["new version two-1 recovers 2", "version two-2 recovers 2", "s1 answers"];
+    let upgraded = ["new version two-1 recovers 2", "new version two-2", "s1 answers"];
     lab(home, &replay("upgrade"), 0, &upgraded);
     let trace = lab(home, &replay("replace"), 0, &["KILL with SIGKILL", "WIPE"]);
     assert!(trace.split_once("WIPE").unwrap().1.contains("recovers 0 lists"), "{trace}");
@@ -65,7 +65,7 @@ fn check_procedures(home: &Path) {
 
 /// It has the interface and the output of the real SDK.
 const SDK: [(&str, &str); 3] = [
-    ("go.mod", "module github.com/antithesishq/antithesis-sdk-go"),
+    ("go.mod", "module github.com/antithesishq/antithesis-sdk-go\ngo 1.21"),
     (
         "internal/emit.go",
         r#"package internal

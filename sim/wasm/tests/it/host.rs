@@ -183,7 +183,9 @@ fn an_exclusive_lock_of_a_file_waits_for_all_others() {
 fn a_mapping_follows_its_file_as_far_as_it_has_memory() {
     let end = "memory-limit: n1 has mapped `/moved`, which outgrows the 16 MiB for that";
     expect("mapping", vec![], &[r#""one\x00tw\x00" <nil>"#, end]);
-    expect("growing-mapping", vec![], &["<nil>", &end.replace("moved", "db")]);
+    let settings = vec![("file_system", 1)];
+    let Some(seen) = probe_with(settings, "growing-mapping", 0, vec![]) else { return };
+    assert_eq!(seen, ["<nil>", &end.replace("moved", "db")]);
 }
 
 #[test]

@@ -1,0 +1,124 @@
+// Package client uses each key as a JetStream stream with three replicas and a durable consumer.
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go"
+)
+
+const (
+	replicas  = 3
+	pollLimit = 20
+)
+
+var streams = []string{"k0", "k1"}
+
+type Client struct {
+	conn *nats.Conn
+	js   nats.JetStreamContext
+	fail func(check, detail string)
+}
+
+func Connect(hosts []string, fail func(check, detail string)) (*Client, error) {
+	conn, err := nats.Connect(strings.Join(hosts, ","), nats.DontRandomize(), nats.MaxReconnects(-1),
+		nats.ReconnectWait(200*time.Millisecond), nats.PingInterval(time.Second))
+	if err != nil {
+		return nil, err
+	}
+	js, err := conn.JetStream()
+	return &Client{conn, js, fail}, err
+}
+
+func (c *Client) CreateStreams(ctx context.Context, _, _ string) (string, error) {
+	// A request that arrives before the first election gets no answer.
+	ctx, cancel := context.WithTimeout(ctx, 800*time.Millisecond)
+	defer cancel()
+	for _, name := range streams {
+		stream := &nats.StreamConfig{Name: name, Subjects: []string{name}, Replicas: replicas, AllowDirect: true}
+		if _, err := c.js.AddStream(stream, nats.Context(ctx)); err != nil {
+			return "", err
+		}
+		consumer := &nats.ConsumerConfig{Durable: durable, AckPolicy: nats.AckExplicitPolicy, AckWait: time.Second}
+		if _, err := c.js.AddConsumer(name, consumer, nats.Context(ctx)); err != nil {
+			return "", err
+		}
+	}
+	return "created", nil
+}
+
+// Send gives the message an ID, because the library may send it again.
+func (c *Client) Send(ctx context.Context, key, value string) (uint64, error) {
+	ack, err := c.js.Publish(key, []byte(value), nats.MsgId(value), nats.Context(ctx))
+	if err != nil {
+		return 0, err
+	}
+	c.stored(key, ack.Sequence, value)
+	return ack.Sequence, nil
+}
+
+// Poll reads from any replica, so it notices those that differ.
+func (c *Client) Poll(ctx context.Context, key string, from uint64) (offsets []uint64, values []string, err error) {
+	if from == 0 {
+		from = 1
+	}
+	for len(offsets) < pollLimit {
+		message, err := c.js.GetMsg(key, from, nats.DirectGetNext(key), nats.Context(ctx))
+		if errors.Is(err, nats.ErrMsgNotFound) {
+			break
+		} else if err != nil {
+			return nil, nil, err
+		}
+		offsets = append(offsets, message.Sequence)
+		values = append(values, string(message.Data))
+		from = message.Sequence + 1
+	}
+	return offsets, values, nil
+}
+
+// StepDown asks the streams that this server leads to elect another leader.
+func (c *Client) StepDown(ctx context.Context, host, _ string) (string, error) {
+	var led []string
+	for _, name := range streams {
+		info, err := c.js.StreamInfo(name, nats.Context(ctx))
+		if err == nil && info.Cluster.Leader == host {
+			led = append(led, name)
+			_, err = c.conn.RequestWithContext(ctx, "$JS.API.STREAM.LEADER.STEPDOWN."+name, nil)
+		}
+		if err != nil {
+			return "", err
+		}
+	}
+	return fmt.Sprint("it led ", led), nil
+}
+
+// AwaitServer succeeds when this server's replicas have caught up.
+func (c *Client) AwaitServer(ctx context.Context, host, _ string) (string, error) {
+	return c.await(ctx, func(server string) bool { return server == host })
+}
+
+// AwaitReplicas succeeds when all replicas have caught up.
+func (c *Client) AwaitReplicas(ctx context.Context, _, _ string) (string, error) {
+	return c.await(ctx, func(string) bool { return true })
+}
+
+func (c *Client) await(ctx context.Context, matters func(server string) bool) (string, error) {
+	for _, name := range streams {
+		info, err := c.js.StreamInfo(name, nats.Context(ctx))
+		if err != nil {
+			return "", err
+		} else if info.Cluster.Leader == "" {
+			return "", errors.New("a stream has no leader")
+		}
+		for _, replica := range info.Cluster.Replicas {
+			if matters(replica.Name) && !replica.Current {
+				return "", fmt.Errorf("the replica of `%s` on `%s` is not current", name, replica.Name)
+			}
+		}
+	}
+	return "current", nil
+}
