@@ -23,5 +23,5 @@ for plan in "$adapter"/plans/*.json; do
   echo "$name fails as expected"
 done
 
-"$adapter/../../scripts/hunt-library.sh" etcd 3.4.23 --seeds 20 --check-determinism \
+"$adapter/../../scripts/hunt-library.sh" etcd 3.4.23 --seeds 50 --check-determinism \
   --known-from "$adapter/known.txt"
