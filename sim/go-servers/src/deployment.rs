@@ -97,7 +97,7 @@ impl OperatingClient {
     async fn kill(&self, machine: &ServerMachine) {
         machine.note("KILL with SIGKILL");
         machine.change(|it| it.order = Order::Kill);
-        // A paused machine obeys when it resumes.
+        // The process of a paused machine ends when it resumes.
         self.wait_while(Duration::MAX, || machine.is_running()).await;
     }
 
