@@ -411,6 +411,21 @@ impl Env {
 
     // --- disk
 
+    /// From now on, this node has the files of another one, as two processes of one machine do.
+    /// Crash points and latencies still apply to the node that issues an operation.
+    ///
+    /// # Panics
+    /// On a real node.
+    #[cfg(feature = "sim")]
+    #[doc(hidden)]
+    pub fn use_disk_of(&self, owner: NodeId) {
+        match &self.backend {
+            Backend::Sim(env) => env.use_disk_of(owner),
+            #[cfg(feature = "net")]
+            Backend::Net(_) => panic!("only simulated nodes can share a disk"),
+        }
+    }
+
     /// The node's disk, with operations that block.
     pub fn blocking_disk(&self) -> BlockingDisk {
         match &self.backend {

@@ -52,8 +52,9 @@ pub mod internal {
     pub use sim_check::internal::{KafkaLog, SetElements, check_store};
     pub use sim_histories::internal::ConsistencyModel;
     pub use sim_model::internal::{
-        CodeAct, LockDelay, LockPlace, NEWEST_FORMAT, OperatorCommand, PlannedCall, RunSpec,
-        UserProgram, missed_situation, released_option_methods,
+        CodeAct, CodeEvent, CodeObserver, CodeRemark, LockDelay, LockPlace, NEWEST_FORMAT,
+        OperatorCommand, PlannedCall, RunSpec, UserProgram, missed_situation,
+        released_option_methods,
     };
     pub use sim_runner::internal::run_spec;
     pub use sim_scenarios::internal::{Episode, FaultDraw, FaultKind, FaultProfile, SystemShape};

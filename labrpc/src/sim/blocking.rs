@@ -34,7 +34,7 @@ impl SimBlockingDisk {
         if !world.is_running(boot_id) {
             return Err(DiskError::Failed(file.into()));
         }
-        read(&world.nodes[boot_id.node.slot()].disk)
+        read(&world.nodes[world.disk_slot(boot_id.node)].disk)
     }
 }
 

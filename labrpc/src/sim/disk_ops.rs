@@ -76,6 +76,12 @@ pub(crate) enum Issued {
 }
 
 impl World {
+    /// The slot of the node that has the files of this one.
+    #[inline(always)]
+    pub fn disk_slot(&self, node: NodeId) -> usize {
+        self.nodes[node.slot()].disk_owner.unwrap_or(node).slot()
+    }
+
     /// Issues a disk operation, and executes it at once if it has no latency.
     pub fn disk_issue(&mut self, boot_id: BootId, op: DiskOp<'_>) -> Issued {
         if !self.before_effect(boot_id, effect(&op), op.file()) {
@@ -84,13 +90,15 @@ impl World {
         let node = &mut self.nodes[boot_id.node.slot()];
         node.disk_ops += 1;
         let nth = node.disk_ops;
+        let owner = self.disk_slot(boot_id.node);
         let point = match &op {
-            DiskOp::Sync { file } => match node.disk.begin_sync(file) {
+            DiskOp::Sync { file } => match self.nodes[owner].disk.begin_sync(file) {
                 Ok(point) => Some(point),
                 Err(missing) => return Issued::Done(Err(missing)),
             },
             _ => None,
         };
+        let node = &mut self.nodes[boot_id.node.slot()];
         let latency = latency(self.outcome_seed, boot_id, node, &op, nth);
         let done_at = (self.now + latency).max(node.disk_stalled_until);
         if done_at <= self.now {
@@ -115,11 +123,12 @@ impl World {
         }
         let node = &mut self.nodes[boot_id.node.slot()];
         node.disk_ops += 1;
+        let nth = node.disk_ops;
+        let owner = self.disk_slot(boot_id.node);
         let point = match op {
-            DiskOp::Sync { file } => Some(node.disk.begin_sync(file)?),
+            DiskOp::Sync { file } => Some(self.nodes[owner].disk.begin_sync(file)?),
             _ => None,
         };
-        let nth = node.disk_ops;
         let outcome = self.perform(boot_id, op, point, nth);
         if self.after_effect(boot_id, effect(op), op.file()) { outcome } else { crashed() }
     }
@@ -204,7 +213,8 @@ impl World {
         nth: u64,
     ) -> Result<(), DiskError> {
         let mut rng = HashRng::new(self.outcome_seed ^ 0xd15c, [boot_id.node.0.into(), nth, 2]);
-        let node = &mut self.nodes[boot_id.node.slot()];
+        let owner = self.disk_slot(boot_id.node);
+        let node = &mut self.nodes[owner];
         let conditions = &node.disk_conditions;
         let disk = &mut node.disk;
         let outcome = match op {
@@ -266,7 +276,7 @@ impl World {
     /// What a node learns if it asks for the free room on its disk.
     pub fn free_bytes(&self, node: NodeId) -> Option<u64> {
         room_left(&self.tuning)?;
-        let Node { disk, disk_conditions, .. } = &self.nodes[node.slot()];
+        let Node { disk, disk_conditions, .. } = &self.nodes[self.disk_slot(node)];
         Some(disk_conditions.capacity.unwrap_or(LARGE_DISK).saturating_sub(disk.used_bytes()))
     }
 

@@ -45,6 +45,10 @@ impl SimEnv {
         self.shared.lock().nodes[self.boot_id.node.slot()].verifies_peers = true;
     }
 
+    pub fn use_disk_of(&self, owner: NodeId) {
+        self.shared.lock().nodes[self.boot_id.node.slot()].disk_owner = Some(owner);
+    }
+
     /// Only a planted bug calls this function.
     pub fn plant_boot_number_bug(&self) {
         self.shared.lock().nodes[self.boot_id.node.slot()].trusts_boot_numbers = true;
@@ -221,7 +225,7 @@ impl SimEnv {
     pub async fn read<T>(&self, read: impl FnOnce(super::disk::DiskView<'_>) -> T) -> T {
         let outcome = {
             let world = self.shared.lock();
-            let disk = &world.nodes[self.boot_id.node.slot()].disk;
+            let disk = &world.nodes[world.disk_slot(self.boot_id.node)].disk;
             world
                 .is_running(self.boot_id)
                 .then(|| read(disk.view(super::disk::DiskVersion::Current)))

@@ -35,6 +35,8 @@ pub(crate) struct Node {
     /// Report the node as idle once it has handled all the messages that it received.
     pub report_when_idle: bool,
     pub disk: SimDisk,
+    /// The node whose files this process uses; `None` if it uses its own disk.
+    pub disk_owner: Option<NodeId>,
     pub disk_conditions: DiskConditions,
     /// The number of disk operations so far. This number identifies the random stream of each
     /// operation.
@@ -93,6 +95,7 @@ impl Node {
             sleeps: Sleeps::default(),
             report_when_idle: false,
             disk: SimDisk::default(),
+            disk_owner: None,
             disk_conditions: DiskConditions::default(),
             disk_ops: 0,
             disk_in_flight: Vec::new(),

@@ -130,7 +130,8 @@ impl ServerMachine {
             lock(&self.state).running_in = Some(env.boot().0);
             let end = self.run_program(&env, &streams, earlier_starts).await;
             lock(&self.state).running_in = None;
-            let Some(GuestEnd { failure, has_exited, is_killed }) = end else { continue };
+            let Some(GuestEnd { failure, exit_code, is_killed }) = end else { continue };
+            let has_exited = exit_code.is_some();
             let order = lock(&self.state).order;
             let stays_down = match order {
                 Order::Run => false,

@@ -81,6 +81,7 @@ impl ServerProgram {
             last_wall_time: Default::default(),
             earlier_starts: 0,
             metadata: Default::default(),
+            sharing: None,
             reader,
             control: None,
         }

@@ -27,6 +27,11 @@ func (r *rewriter) walk(root ast.Node) {
 			r.target(node.X)
 		case *ast.RangeStmt:
 			r.loop(node)
+		case *ast.ForStmt:
+			if r.ReportsTurns && (node.Cond == nil || node.Post == nil) {
+				r.insert(node.Body.Lbrace+1, fmt.Sprintf("%s.Turn(%d);", probe, r.file.Line(node.Pos())))
+			}
+			return true
 		case *ast.SendStmt:
 			r.send(node)
 		case *ast.DeferStmt:

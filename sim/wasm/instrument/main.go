@@ -37,6 +37,8 @@ type request struct {
 	Probe string
 	// If set, only these packages and those below them change, and only at locks and failpoints.
 	OnlyLocksOf []string
+	// Whether each loop that does not count to an end calls Turn.
+	ReportsTurns bool
 }
 
 type lockPlace struct {

@@ -22,8 +22,8 @@ mod module;
 pub mod internal {
     pub use crate::go::{PROBE_PACKAGE, ProbeSetup, ProbedModule, ProgramProbes};
     pub use crate::guest::{
-        ASSERTION_FILE, DATA_RACE, FailpointAction, FileMetadata, GuestEnd, GuestMachine,
-        GuestProbes, OutputReader, ProcessControl,
+        ASSERTION_FILE, DATA_RACE, DiskSharing, FailpointAction, FileMetadata, GuestEnd,
+        GuestMachine, GuestProbes, OutputReader, ProcessControl,
     };
 }
 

@@ -63,4 +63,6 @@ pub enum CodeEvent {
     },
     /// An access that is part of a data race, as words such as "writes `x`".
     Race(String),
+    /// A step that the key events may show, as words such as "renames `a` to `b`".
+    Step(String),
 }

@@ -49,7 +49,10 @@ impl Observer for Monitor {
     fn remarked(&mut self, stamp: EventTime, node: NodeId, remark: &dyn Any) {
         let ledger = self.0.ledger();
         let remark: &CodeRemark = remark.downcast_ref().expect("only the runner makes remarks");
-        if let CodeEvent::Race(_) | CodeEvent::Delayed { overwritten: None, .. } = remark.what {
+        if let CodeEvent::Race(_)
+        | CodeEvent::Step(_)
+        | CodeEvent::Delayed { overwritten: None, .. } = remark.what
+        {
             // A violation that the server reports next, such as a panic, belongs to this event.
             ledger.stamp = stamp;
         }

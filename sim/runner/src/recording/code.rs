@@ -73,7 +73,7 @@ pub(super) fn event(lane: usize, CodeRemark { line, what }: &CodeRemark) -> Time
             );
             (EventKind::Note, text, vec![])
         }
-        CodeEvent::Race(access) => (EventKind::Step, access.clone(), vec![]),
+        CodeEvent::Race(text) | CodeEvent::Step(text) => (EventKind::Step, text.clone(), vec![]),
     };
     TimelineEvent { source: line.clone(), changes, ..TimelineEvent::new(lane, kind, text) }
 }

@@ -161,3 +161,7 @@ func Sending[T any](value T, site Site) T {
 	}
 	return value
 }
+
+// Turn begins each turn of a loop that may be waiting for another goroutine, if the build asks for
+// that.
+var Turn = func(line int) {}

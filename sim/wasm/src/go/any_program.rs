@@ -134,6 +134,7 @@ impl GoBuild {
             directory: DIRECTORY.into(),
             import_path: format!("{import_path}/{DIRECTORY}"),
             untouched,
+            reports_turns: false,
         };
         let ProbedModule { module, locks } = self.run_with_probes(&setup)?;
         let locks = locks.map_err(|why| without + &why)?;

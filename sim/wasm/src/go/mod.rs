@@ -8,6 +8,7 @@ mod posix;
 mod probes;
 mod runtime;
 mod toolchain;
+mod watched_calls;
 
 pub use any_program::ProgramProbes;
 pub use probes::{PROBE_PACKAGE, ProbeSetup, ProbedModule};

@@ -34,6 +34,8 @@ pub struct ProbeSetup {
     pub import_path: String,
     /// Files and directories that get no probes.
     pub untouched: Vec<PathBuf>,
+    /// Whether each turn of a loop that may be polling calls `probe.Turn`.
+    pub reports_turns: bool,
 }
 
 /// The result of [`GoBuild::run_with_probes`].
@@ -92,7 +94,7 @@ impl GoBuild {
         build.overlay.extend(patches.map(|(file, text)| (file, Some(text))));
         let tags = toolchain.tags_with("shardlab_probes");
         let untouched = [&setup.untouched[..], std::slice::from_ref(&setup.directory)].concat();
-        let request = json!({ "Probe": setup.import_path });
+        let request = json!({ "Probe": setup.import_path, "ReportsTurns": setup.reports_turns });
         let Instrumented { sites, locks, .. } = build.instrument(&[&tags], &untouched, request)?;
         build.overlay.insert(setup.directory.join("sites.go"), Some(sites));
         Ok(ProbedModule { module: build.run_with(&[&tags])?, locks: Ok(locks) })

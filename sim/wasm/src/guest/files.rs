@@ -4,6 +4,7 @@ use super::machine::GuestMachine;
 use super::mappings::FileMapping;
 use super::memory::{Errno, WasiResult};
 use super::metadata::FileMetadata;
+use super::sharing::DiskSharer;
 use labrpc::{BlockingDisk, Disk, Env};
 use std::collections::BTreeMap;
 
@@ -50,6 +51,7 @@ pub struct GuestFiles {
     pub(super) metadata: FileMetadata,
     /// The inodes that the current call has modified.
     pub(super) unstamped: Vec<u64>,
+    pub(super) sharer: Option<DiskSharer>,
     has_typical_disk: bool,
     /// The simulated disk is in the memory of the host.
     capacity: u64,
@@ -77,6 +79,7 @@ impl GuestFiles {
             unmapped_change: None,
             metadata: lasting.map(|it| it.metadata.clone()).unwrap_or_default(),
             unstamped: Vec::new(),
+            sharer: machine.and_then(|it| it.sharing.as_ref()).map(|it| it.join(env)),
             has_typical_disk: machine.is_some_and(|it| it.has_typical_disk),
             capacity,
             room: 0,

@@ -107,8 +107,8 @@ macro_rules! define {
                     let before = $host.env.now();
                     let outcome = async {
                         // Only an exclusive reference to the host is `Send`.
-                        #[allow(unused_variables)]
                         let $host = &mut **$host;
+                        $host.files.follow_others()?;
                         let outcome: WasiResult = $body;
                         outcome.map_err(CallFailure::Errno)
                     };
@@ -193,6 +193,7 @@ fn transfers(linker: &mut Linker<GuestHost>) -> Result<()> {
             } else if host.sockets.has(file) {
                 len = host.sockets.write(file, bytes)?;
             } else {
+                host.files.await_turn().await?;
                 len = host.files.write(file, None, bytes).await?;
             }
             memory.put_size(out, len)
@@ -200,6 +201,7 @@ fn transfers(linker: &mut Linker<GuestHost>) -> Result<()> {
         fd_pwrite(file: u32, list: u32, count: u32, offset: u64, out: u32) {
             host.files.write_back(memory);
             let bytes = memory.buffer(list, count)?;
+            host.files.await_turn().await?;
             let len = host.files.write(file, Some(offset), bytes).await?;
             memory.put_size(out, len)
         }
@@ -267,6 +269,7 @@ fn paths(linker: &mut Linker<GuestHost>) -> Result<()> {
             flags: u32, out: u32
         ) {
             host.files.write_back(memory);
+            host.files.await_turn().await?;
             let path = memory.slice(at, len)?;
             let file = match device(path).filter(|_| base == ROOT) {
                 Some(device) => device,
@@ -278,6 +281,7 @@ fn paths(linker: &mut Linker<GuestHost>) -> Result<()> {
             if base == ROOT && device(memory.slice(at, len)?).is_some() {
                 return Ok(memory.put_words(out, DEVICE_STATUS)?);
             }
+            host.files.await_turn().await?;
             let name = host.files.find(&host.files.resolve(base, memory.slice(at, len)?)?)?;
             memory.put_words(out, host.files.status(&name)?)
         }
@@ -305,10 +309,12 @@ fn paths(linker: &mut Linker<GuestHost>) -> Result<()> {
         }
         path_unlink_file(base: u32, at: u32, len: u32) {
             host.files.write_back(memory);
+            host.files.await_turn().await?;
             host.files.remove(host.files.resolve(base, memory.slice(at, len)?)?, false).await
         }
         path_rename(base: u32, at: u32, len: u32, new_base: u32, new_at: u32, new_len: u32) {
             host.files.write_back(memory);
+            host.files.await_turn().await?;
             let from = host.files.resolve(base, memory.slice(at, len)?)?;
             let to = host.files.resolve(new_base, memory.slice(new_at, new_len)?)?;
             host.files.rename(from, to).await

@@ -5,7 +5,7 @@ use super::files::ROOT;
 use super::imports::{CallFailure, OWN, WASI, define};
 use super::memory::{Errno, GuestMemory, WasiResult};
 use super::sockets::Pollable;
-use super::{FileMetadata, GuestHost, OutputReader, ProcessControl};
+use super::{DiskSharing, FileMetadata, GuestHost, OutputReader, ProcessControl};
 use labrpc::{NodeId, Time};
 use sim_streams::internal::{Ipv4Addr, SocketAddrV4, StreamHost};
 use std::sync::Arc;
@@ -20,7 +20,7 @@ pub struct GuestMachine {
     pub streams: StreamHost,
     /// The names that it can resolve, in lower case.
     pub hosts: Vec<(String, NodeId)>,
-    /// The paths and contents of files that exist at each start.
+    /// The paths and contents of files that exist at each start. A directory ends with `/`.
     pub files: Vec<(String, String)>,
     /// Whether each page of a write reaches the disk by itself. In a plan without the setting
     /// `file_system`, a sync of a file then also makes all names durable.
@@ -31,6 +31,8 @@ pub struct GuestMachine {
     pub earlier_starts: u32,
     /// The times and modes of its files, which outlive each boot.
     pub metadata: FileMetadata,
+    /// `None` if no other process uses its disk.
+    pub sharing: Option<DiskSharing>,
     /// Follows the output of the program.
     pub reader: Arc<dyn OutputReader>,
     /// `None` if the run has neither signals nor failpoints.
@@ -238,7 +240,12 @@ pub(super) fn define_files(linker: &mut Linker<GuestHost>) -> Result<()> {
             memory.put_size(out, pending)
         }
         disk_space(out: u32) { memory.put_words(out, host.files.space()?) }
-        lock_file(file: u32, mode: u32) { host.files.lock(file, mode) }
+        lock_file(file: u32, mode: u32) {
+            if host.files.sharer.is_some() {
+                return Err(host.refuse("file locks between processes").into());
+            }
+            host.files.lock(file, mode)
+        }
         map_file(file: u32, offset: u64, at: u32, len: u32, asked: u64, writes: u32) {
             host.files.write_back(memory);
             let part = offset..offset.saturating_add(asked);

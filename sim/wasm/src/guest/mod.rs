@@ -13,6 +13,7 @@ mod metadata;
 mod paths;
 mod poll;
 mod probes;
+mod sharing;
 mod sockets;
 mod streams;
 
@@ -23,6 +24,7 @@ pub use imports::link;
 pub use machine::GuestMachine;
 pub use metadata::FileMetadata;
 pub use probes::{DATA_RACE, GuestProbes};
+pub use sharing::DiskSharing;
 pub use streams::{ASSERTION_FILE, OutputReader};
 
 use bytes::Bytes;
@@ -86,8 +88,8 @@ pub struct GuestHost {
 pub struct GuestEnd {
     /// The end as a finding.
     pub failure: GuestFailure,
-    /// Whether the program has called `exit` or returned, without a panic.
-    pub has_exited: bool,
+    /// `None` unless the program has called `exit` or returned, without a panic.
+    pub exit_code: Option<u32>,
     /// Whether an armed failpoint has killed it.
     pub is_killed: bool,
 }
@@ -136,9 +138,12 @@ pub async fn run(
     _ = env.disk().list().await;
     let words = store.data_mut().streams.last_words();
     let stop = error.as_ref().map_or(Some(&GuestStop::Exit(0)), |it| it.downcast_ref());
-    let has_exited = matches!((stop, &words), (Some(GuestStop::Exit(_)), LastWords::Line(_)));
+    let exit_code = match (stop, &words) {
+        (Some(GuestStop::Exit(code)), LastWords::Line(_)) => Some(*code),
+        _ => None,
+    };
     let is_killed = matches!(stop, Some(GuestStop::Failpoint(_)));
-    GuestEnd { failure: failure::explain(&setup.name, error, words), has_exited, is_killed }
+    GuestEnd { failure: failure::explain(&setup.name, error, words), exit_code, is_killed }
 }
 
 async fn start(

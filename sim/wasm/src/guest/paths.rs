@@ -5,6 +5,7 @@
 
 use super::files::{GuestFiles, ORPHAN, OpenEntry, file_type, is_directory};
 use super::memory::{Errno, WasiResult};
+use super::sharing::NameChange;
 use super::sockets::SOCKET;
 
 const MAX_PATH: usize = 1024;
@@ -97,6 +98,9 @@ impl GuestFiles {
                 self.instant.create(directory)?;
             }
         }
+        if is_directory(path) {
+            return Ok(());
+        }
         // A crash must not leave a part of it.
         let draft = format!("{ORPHAN}draft");
         let file = self.instant.create(&draft)?;
@@ -125,7 +129,9 @@ impl GuestFiles {
     pub async fn remove(&mut self, path: String, as_directory: bool) -> WasiResult {
         let name = self.find(&path)?;
         self.release(&name, as_directory)?;
+        let removal = self.removal(&name);
         self.disk.remove(&name).await?;
+        self.tell_others(removal);
         self.note_entry(&name);
         Ok(())
     }
@@ -139,27 +145,46 @@ impl GuestFiles {
             (true, true) if self.tree(name)?.len() > 1 => return Err(Errno::NotEmpty),
             _ => {}
         }
-        let is_open = |name: &str| self.open.values().any(|entry| entry.name == name);
-        if !as_directory && is_open(name) {
-            let copy = (0..).map(|nth| format!("{ORPHAN}{nth}")).find(|it| !is_open(it));
-            let copy = copy.expect("few files are open");
-            let file = self.instant.create(&copy)?;
-            let content = self.instant.read(name)?;
-            if self.disk.has_directories() {
-                // Removing a file must work on a full disk, where only a truncation can grow one.
-                file.truncate(content.len() as u64)?;
-            }
-            file.write_at(0, &content)?;
+        if !as_directory && self.is_open(name) {
+            let copy = self.create_orphan(&self.instant.read(name)?)?;
             self.redirect(name, &copy);
         }
         self.detach_mappings(name);
         Ok(())
     }
 
+    pub(super) fn is_open(&self, name: &str) -> bool {
+        self.open.values().any(|entry| entry.name == name)
+    }
+
+    /// Creates a file to which no path leads, and returns its name.
+    pub(super) fn create_orphan(&self, content: &[u8]) -> WasiResult<String> {
+        let owner = self.sharer.as_ref().map_or(String::new(), |it| format!("{}-", it.node()));
+        let name = (0..).map(|nth| format!("{ORPHAN}{owner}{nth}")).find(|it| !self.is_open(it));
+        let name = name.expect("few files are open");
+        let file = self.instant.create(&name)?;
+        if self.disk.has_directories() {
+            // Removing a file must work on a full disk, where only a truncation can grow one.
+            file.truncate(content.len() as u64)?;
+        }
+        file.write_at(0, content)?;
+        Ok(name)
+    }
+
     fn redirect(&mut self, from: &str, to: &str) {
+        self.redirect_descriptors(from, to);
+        self.metadata.rename(from, to);
+    }
+
+    pub(super) fn redirect_descriptors(&mut self, from: &str, to: &str) {
         self.open.values_mut().filter(|it| it.name == from).for_each(|it| it.name = to.into());
         self.mappings.iter_mut().filter(|it| it.name == from).for_each(|it| it.name = to.into());
-        self.metadata.rename(from, to);
+    }
+
+    /// A file or a directory has a new name, in this process and in all others.
+    fn follow_rename(&mut self, from: &str, to: &str) {
+        self.redirect(from, to);
+        self.tell_others(Some(NameChange::Renamed { from: from.into(), to: to.into() }));
     }
 
     pub async fn rename(&mut self, from: String, to: String) -> WasiResult {
@@ -175,13 +200,17 @@ impl GuestFiles {
         self.note_entry(&from);
         self.note_entry(&to);
         if !is_directory(&old) {
-            return Ok(self.disk.rename(&old, &to).await.map(|()| self.redirect(&old, &to))?);
+            let removal = self.removal(&to);
+            self.disk.rename(&old, &to).await?;
+            self.tell_others(removal);
+            self.follow_rename(&old, &to);
+            return Ok(());
         }
         let tree = self.tree(&old)?;
         if self.disk.has_directories() {
             self.instant.rename(&old, &format!("{to}/"))?;
             for name in tree {
-                self.redirect(&name, &format!("{to}{}", &name[from.len()..]));
+                self.follow_rename(&name, &format!("{to}{}", &name[from.len()..]));
             }
             return Ok(());
         }

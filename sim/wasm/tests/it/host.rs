@@ -70,6 +70,7 @@ pub(crate) fn probe_with(
                     last_wall_time,
                     earlier_starts: 0,
                     metadata,
+                    sharing: None,
                     reader: Arc::new(Unobserved),
                     control: None,
                 };

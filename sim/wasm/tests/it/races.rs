@@ -69,7 +69,8 @@ fn exactly_the_racy_cases_have_a_race_with_both_lines() {
     let overlay = PROBE_PACKAGE.iter().map(in_package).collect();
     let build = GoBuild { directory: SOURCE.into(), overlay, ..GoBuild::default() };
     let (directory, import_path) = ("probe".into(), "races/probe".into());
-    let built = build.run_with_probes(&ProbeSetup { directory, import_path, untouched: vec![] });
+    let setup = ProbeSetup { directory, import_path, untouched: vec![], reports_turns: false };
+    let built = build.run_with_probes(&setup);
     let built = built.unwrap();
     assert!(built.locks.unwrap().contains(&LockPlace { function: "main.locked".into(), nth: 1 }));
     let module = GuestModule::compile(&built.module).unwrap();
