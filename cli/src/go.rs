@@ -74,7 +74,13 @@ fn check_parts(parts: &[&str], matches: &ArgMatches) -> Result<(), String> {
     let mut targets = of("run", "targets").or(of("hunt", "suites")).into_iter().flatten();
     let is_part = |it: &str| it.len() <= 2 && it.starts_with(|first: char| first.is_ascii_digit());
     let Some(part) = targets.find(|it| is_part(it) && !exists(it)) else { return Ok(()) };
-    let labs = [('2', "one server"), ('3', "Raft"), ('4', "the replicated store"), ('5', "shards")];
+    let labs = [
+        ('1', "MapReduce"),
+        ('2', "one server"),
+        ('3', "Raft"),
+        ('4', "the replicated store"),
+        ('5', "shards"),
+    ];
     let describe = |(lab, about)| {
         let parts = Vec::from_iter(parts.iter().copied().filter(|it| it.starts_with(lab)));
         (!parts.is_empty()).then(|| format!("{} for {about}", parts.join(", ")))

@@ -13,6 +13,8 @@ pub(crate) struct CheckoutBuild {
     pub(crate) tests: Vec<PathBuf>,
     /// Its name.
     pub(crate) module: String,
+    /// Whether the program uses `net/rpc` and files, as lab 1 does.
+    pub(crate) needs_sockets: bool,
 }
 
 impl CheckoutBuild {
@@ -64,6 +66,10 @@ impl CheckoutBuild {
 
     /// Few checkouts need the calls and files of Linux, which cost a second build of Go's library.
     fn for_any_system(&self) -> Result<ProbedModule, String> {
+        if self.needs_sockets {
+            let go = self.go.clone().with_watched_calls()?.with_sockets()?;
+            return go.run_with_probes(&self.probes);
+        }
         let needs_linux = ["undefined: syscall.", "build constraints exclude", "@v", "vendor/"];
         self.go.run_with_probes(&self.probes).or_else(|why| {
             if !needs_linux.iter().any(|it| why.contains(it)) || why.contains("vendor/modules.txt")

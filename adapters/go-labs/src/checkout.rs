@@ -3,7 +3,7 @@
 use crate::files::{PERSISTER_FILES, go_files, read, test_files};
 use crate::go_text::compact;
 use crate::imports;
-use crate::labs::{Design, Package, RAFT};
+use crate::labs::{Design, MR, Package, RAFT};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -21,6 +21,8 @@ pub(crate) struct GoCheckout {
     pub asks_to_install: bool,
     /// In 2021, the service does not read the persister, and ignores commands that it has already.
     pub is_of_2021: bool,
+    /// In 2020, the coordinator of lab 1 is called the master.
+    pub has_master: bool,
     pub design: Design,
     /// The parts that it has, and whether each looks written.
     pub parts: BTreeMap<String, bool>,
@@ -50,7 +52,7 @@ pub(crate) struct GoCheckout {
 /// The code of a checkout, from which its modules are built.
 pub(crate) struct CheckoutSources {
     pub root: PathBuf,
-    /// Those that exist, by name. Raft is among them.
+    /// Those that exist, by name.
     pub packages: BTreeMap<&'static str, PackageSource>,
 }
 
@@ -69,8 +71,10 @@ pub(crate) struct PackageSource {
 }
 
 impl CheckoutSources {
+    /// A checkout with only lab 1 gets an empty package.
     pub(crate) fn raft(&self) -> &PackageSource {
-        &self.packages[RAFT.name]
+        static ABSENT: PackageSource = PackageSource::empty(&RAFT, "raft");
+        self.packages.get(RAFT.name).unwrap_or(&ABSENT)
     }
 
     /// The files of a checkout that no build compiles.
@@ -83,15 +87,26 @@ impl CheckoutSources {
 }
 
 impl PackageSource {
+    const fn empty(package: &Package, directory: &'static str) -> PackageSource {
+        PackageSource {
+            name: package.name,
+            directory,
+            functions: package.functions,
+            own: String::new(),
+            tester: String::new(),
+            hidden: Vec::new(),
+            tests: String::new(),
+            handlers: Vec::new(),
+        }
+    }
+
     fn read(root: &Path, package: &Package) -> Result<Option<PackageSource>, String> {
-        let Package { name, directories, functions } = *package;
+        let Package { name, directories, .. } = *package;
         let mut all = directories.iter().map(|it| (*it, go_files(root, it)));
         let Some((directory, files)) = all.find(|(_, it)| !it.is_empty()) else { return Ok(None) };
-        let (own, tester, hidden, handlers) = Default::default();
         let tests = test_files(root, directory).into_iter().map(|it| read(&root.join(it)));
         let tests = tests.collect::<Result<Vec<_>, _>>()?.join("\n");
-        let mut found =
-            PackageSource { name, directory, functions, own, tester, hidden, tests, handlers };
+        let mut found = PackageSource { tests, ..PackageSource::empty(package, directory) };
         let prefix = if name == RAFT.name { String::new() } else { format!("{name}.") };
         for file in files {
             let (path, source) = (root.join(&file), read(&root.join(&file))?);
@@ -153,6 +168,7 @@ impl GoCheckout {
             prefix: root.join("").display().to_string(),
             asks_to_install,
             is_of_2021: asks_to_install && !raft.tester.contains("ingestSnap"),
+            has_master: packages.get(MR.name).is_some_and(|it| it.own.contains("func MakeMaster")),
             design,
             parts,
             replicates_configurations: controller.contains("/kvraft1\""),
@@ -191,7 +207,10 @@ impl GoCheckout {
     pub fn with_paths(&self, text: &str) -> String {
         let GoCheckout { module, prefix, .. } = self;
         let replace = |text: String, start: &&str| {
-            text.replace(&format!("{start}{module}/"), &format!("{start}{prefix}"))
+            // A directory can have the name of its module, so a path may only look like a place.
+            let path = format!("{start}{prefix}");
+            let parts = text.split(&path).map(|it| it.replace(&format!("{start}{module}/"), &path));
+            Vec::from_iter(parts).join(&path)
         };
         ["\n  ", "(", ", at "].iter().fold(text.into(), replace)
     }
@@ -206,13 +225,13 @@ fn find_root(directory: &Path) -> Result<PathBuf, String> {
     let named = packages.flat_map(|it| it.directories).filter(|it| real.ends_with(it));
     let above = named.map(|it| it.split('/').fold(directory.to_owned(), |path, _| path.join("..")));
     let mut all = [directory.join("src"), directory.into()].into_iter().chain(above);
-    all.find(|root| RAFT.directories.iter().any(|it| !go_files(root, it).is_empty())).ok_or_else(
-        || {
-            format!(
-                "`{place}` has neither `src/raft1` nor `src/raft`; give --go a checkout of the labs"
-            )
-        },
-    )
+    let signs = || RAFT.directories.iter().chain(MR.directories);
+    all.find(|root| signs().any(|it| !go_files(root, it).is_empty())).ok_or_else(|| {
+        format!(
+            "`{place}` has none of `src/mr`, `src/raft1` and `src/raft`; give --go a checkout of \
+             the labs"
+        )
+    })
 }
 
 /// The parts whose packages exist, and whether each looks written.

@@ -15,6 +15,7 @@ pub(crate) enum Design {
 /// The code of one module. An error in a later lab must not keep an earlier one from running.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Lab {
+    MapReduce,
     Single,
     Raft,
     Rsm,
@@ -42,6 +43,7 @@ const fn package(
 }
 
 pub(crate) const RAFT: Package = package("raft", &["raft1", "raft"], &["Make"]);
+pub(crate) const MR: Package = package("mr", &["mr"], &[]);
 /// An early skeleton of 2025 gives the function a result.
 const RECOVERY: &[&str] = &["InitController(){", "InitController()rpc.Err{"];
 const OF_STORE: &[&str] = &["StartKVServer", "MakeClerk"];
@@ -67,6 +69,7 @@ const fn part(
 pub(crate) const CHALLENGES: &str = "challenges";
 
 const FIRST_PARTS: &[Part] = &[
+    part("1", Lab::MapReduce, "mr", &["mapf(", "reducef(", "Mutex", ".Key)"]),
     part("2", Lab::Single, "kvsrv", &[".Call("]),
     part("3A", Lab::Raft, "raft", &["VoteGranted", "gofunc(", "AppendEntries"]),
     part("3B", Lab::Raft, "raft", &["ApplyMsg{", ".CommandValid"]),
@@ -77,6 +80,7 @@ const FIRST_PARTS: &[Part] = &[
 impl Design {
     pub(crate) fn packages(self) -> &'static [Package] {
         const UNTIL_2024: &[Package] = &[
+            MR,
             RAFT,
             package("kvsrv", &["kvsrv"], OF_STORE),
             package("kvraft", &["kvraft"], OF_STORE),
@@ -84,6 +88,7 @@ impl Design {
             package("shardkv", &["shardkv"], OF_SHARDS),
         ];
         const SINCE_2025: &[Package] = &[
+            MR,
             RAFT,
             package("kvsrv", &["kvsrv1"], OF_STORE),
             package("lock", &["kvsrv1/lock"], &["MakeLock"]),
@@ -119,6 +124,7 @@ impl Design {
     /// The packages whose functions the tests of a lab call, without that of the configurations.
     pub(crate) fn packages_of(self, lab: Lab) -> &'static [&'static str] {
         match (lab, self) {
+            (Lab::MapReduce, _) => &["mr"],
             (Lab::Single, Design::Until2024) => &["kvsrv"],
             (Lab::Single, Design::Since2025) => &["kvsrv", "lock"],
             (Lab::Raft, _) => &["raft"],

@@ -5,8 +5,8 @@
 //!
 //! * `checkout` finds the `labs` among the `files`. `overlay`, `extensions` and `imports` say how
 //!   to `build` the module of one, and `program` keeps the modules.
-//! * `system` makes the suites from `raft` and `services`. `lessons` and `wording` have
-//!   their words.
+//! * `system` makes the suites from `mapreduce`, `raft` and `services`. `lessons` and `wording`
+//!   have their words.
 //! * `process` is one boot, with its `frames`, `calls`, their `answers`, and its `persister`. `gob`
 //!   shows messages.
 
@@ -23,6 +23,7 @@ mod gob;
 mod imports;
 mod labs;
 mod lessons;
+mod mapreduce;
 mod overlay;
 mod persister;
 mod process;

@@ -13,17 +13,23 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 macro_rules! carried {
-    ($($name:literal)+) => { &[$(($name, include_str!(concat!("../go/", $name)))),+] };
+    ($directory:literal: $($name:literal)+) => {
+        &[$(($name, include_str!(concat!("../", $directory, "/", $name)))),+]
+    };
 }
 
 const OUR_FILES: &[(&str, &str)] = carried! {
-    "labgob/labgob.go" "labrpc/labrpc.go" "kvtest1/kvtest.go"
+    "go": "labgob/labgob.go" "labrpc/labrpc.go" "kvtest1/kvtest.go"
     "tester1/annotation.go" "tester1/names.go" "tester1/random.go"
     "shardlab/codec/decoder.go" "shardlab/codec/encoder.go" "shardlab/codec/plain.go"
     "shardlab/link/link.go" "shardlab/server/main.go" "shardlab/server/senders.go"
     "shardlab/node/disk.go" "shardlab/node/node.go" "shardlab/node/stacks.go"
     "shardlab/node/watch.go" "shardlab/service/counter.go" "shardlab/service/groups.go"
     "shardlab/service/main.go" "shardlab/service/objects.go"
+};
+const JOB_FILES: &[(&str, &str)] = carried! {
+    "go-mapreduce": "shardlab/job/hooks.go" "shardlab/job/main.go" "shardlab/job/spin.go"
+    "shardlab/job/watch.go"
 };
 const PERSISTER: &str = include_str!("../go/tester1/persister.go");
 /// The student's file may stay beside it.
@@ -47,11 +53,12 @@ pub(crate) fn build_of(
     };
     let packages = names.iter().map(find).collect::<Result<Vec<_>, _>>()?;
     let mut overlay = BTreeMap::from_iter(sources.hidden_files().into_iter().map(|it| (it, None)));
-    overlay.extend(our_files(module, sources, &packages).map(|(it, text)| (it, Some(text))));
+    overlay.extend(our_files(checkout, sources, &packages).map(|(it, text)| (it, Some(text))));
     let mut probes = ProbeSetup {
         directory: PROBES.into(),
         import_path: format!("{module}/{PROBES}"),
         untouched: overlay.keys().cloned().collect(),
+        reports_turns: lab == Lab::MapReduce,
     };
     // This is the student's code, so it gets probes and full paths of imports.
     let code = String::from_iter(sources.packages.values().map(|it| &*it.own));
@@ -68,8 +75,9 @@ pub(crate) fn build_of(
     let used = imports::used_files(root, module, packages.iter().map(|it| it.directory), &overlay)?;
     let text_of = |it: &UsedFile| if is_module { &it.source } else { &it.qualified }.clone();
     let mut texts = BTreeMap::from_iter(used.iter().map(|it| (it.path.clone(), text_of(it))));
-    // Since 2026, the course gives each server a process of its own.
-    if !(code.contains("TesterClnt") || sources.raft().tester.contains("TesterClnt")) {
+    // In lab 1, and since 2026 in all labs, the course gives each server a process of its own.
+    let has_processes = [&code, &sources.raft().tester].iter().any(|it| it.contains("TesterClnt"));
+    if !has_processes && lab != Lab::MapReduce {
         registrations::repeat_at_start(&mut texts);
         for package in &packages {
             let file = Path::new(package.directory).join("shardlabcounters.go");
@@ -85,20 +93,30 @@ pub(crate) fn build_of(
     // The user's flags could let Go update `go.mod`, or ask for the race detector.
     let settings = [("GOFLAGS", "-race=false"), ("GOWORK", "off"), ("GO111MODULE", "on")];
     let environment = settings.map(|(name, value)| (name, value.into())).into();
-    let main = if lab == Lab::Raft { "./shardlab/server" } else { "./shardlab/service" };
+    let main = match lab {
+        Lab::MapReduce => "./shardlab/job",
+        Lab::Raft => "./shardlab/server",
+        _ => "./shardlab/service",
+    };
     let go = GoBuild { directory: root.clone(), package: Some(main.into()), overlay, environment };
     let tests = packages.iter().flat_map(|it| test_files(root, it.directory)).collect();
-    Ok(CheckoutBuild { go, probes, tests, module: module.clone() })
+    let needs_sockets = lab == Lab::MapReduce;
+    Ok(CheckoutBuild { go, probes, tests, module: module.clone(), needs_sockets })
 }
 
 /// By their paths from the root.
 fn our_files(
-    module: &str,
+    checkout: &GoCheckout,
     sources: &CheckoutSources,
     tested: &[&PackageSource],
 ) -> impl Iterator<Item = (PathBuf, String)> + use<> {
+    let module = &checkout.module;
     let mut files = Vec::from_iter(OUR_FILES.iter().map(|(it, text)| (it.into(), (*text).into())));
     files.push((Path::new("tester1").join(OUR_PERSISTER), PERSISTER.into()));
+    let maker = if checkout.has_master { "mr.MakeMaster" } else { "mr.MakeCoordinator" };
+    let adapt =
+        |it: &str| it.replace(" && shardlab_hooks", "").replace("mr.MakeCoordinator", maker);
+    files.extend(JOB_FILES.iter().map(|(name, text)| (name.into(), adapt(text))));
     let probes =
         PROBE_PACKAGE.iter().map(|(it, text)| (Path::new(PROBES).join(it), (*text).into()));
     files.extend(probes);

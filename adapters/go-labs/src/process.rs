@@ -19,7 +19,7 @@ use std::time::Duration;
 
 /// `rand.Seed` has an effect, and stacks keep their first size. Few runs collect garbage, because a
 /// collection reorders goroutines, and a line that the student adds to the log would move it.
-const ENVIRONMENT: [&str; 3] =
+pub(crate) const ENVIRONMENT: [&str; 3] =
     ["GODEBUG=randseednop=0,adaptivestackstart=0", "GOGC=1600", "GOMEMLIMIT=224MiB"];
 
 /// A node that makes more calls in a second of its clock answers each reply with several calls.

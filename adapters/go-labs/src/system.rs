@@ -2,35 +2,49 @@
 //! checks see only what the code returns, and how much it sends and saves.
 
 use crate::labs::{CHALLENGES, Lab, Part};
+use crate::mapreduce::{self, GoJob};
 use crate::program::{GoPart, GoProgram, split_request};
 use crate::services::GoServices;
 use crate::{gob, lessons, raft};
 use futures::future::BoxFuture;
+use labrpc::settings::FileSystem;
 use sim::internal::{LockPlace, UserProgram};
 use sim::oracle::Violation;
 use sim::prelude::*;
 use sim::system::black_box::BlackBox;
 use sim::system::{SystemOptions, Wording};
+use sim_streams::internal::requests;
 use sim_wasm::internal::DATA_RACE;
 use sim_wasm::{GUEST_CHECKS, GuestModule};
 use std::sync::Arc;
+use tester::internal::JOB_SCENARIOS;
 
 struct GoSystem {
     part: GoPart,
-    /// `None` for Raft.
-    services: Option<GoServices>,
+    tests: LabTests,
+}
+
+enum LabTests {
+    Job(GoJob),
+    Raft,
+    Services(GoServices),
 }
 
 pub(crate) fn suites(program: &'static GoProgram) -> Vec<Suite> {
     let checkout = program.checkout;
     let suite = |Part { name, lab, .. }: &Part| {
         let part = GoPart { name, lab: *lab, program, checkout };
-        let services = (*lab != Lab::Raft).then(|| GoServices::new(part));
-        let scenarios = match &services {
-            Some(services) => services.scenarios(),
-            None => raft::plans::scenarios(name).copied().collect(),
+        let tests = match lab {
+            Lab::MapReduce => LabTests::Job(GoJob(part)),
+            Lab::Raft => LabTests::Raft,
+            _ => LabTests::Services(GoServices::new(part)),
         };
-        Suite::of(Arc::new(GoSystem { part, services }), scenarios.iter())
+        let scenarios = match &tests {
+            LabTests::Job(_) => JOB_SCENARIOS.into(),
+            LabTests::Raft => raft::plans::scenarios(name).copied().collect(),
+            LabTests::Services(services) => services.scenarios(),
+        };
+        Suite::of(Arc::new(GoSystem { part, tests }), scenarios.iter())
     };
     checkout.design.parts().filter(|it| checkout.parts.contains_key(it.name)).map(suite).collect()
 }
@@ -69,13 +83,20 @@ impl UserProgram for GoSystem {
     }
 
     fn tolerates_delays(&self, plan: &Plan) -> bool {
-        let of_raft = || sim::internal::LockDelay::is_fair_in(plan);
-        self.services.as_ref().map_or_else(of_raft, |it| it.tolerates_delays(plan))
+        match &self.tests {
+            LabTests::Services(services) => services.tolerates_delays(plan),
+            _ => sim::internal::LockDelay::is_fair_in(plan),
+        }
     }
 
-    /// Two requests for a vote arrive together in these.
+    fn is_detail(&self, message: &str) -> bool {
+        self.part.lab == Lab::MapReduce && mapreduce::is_detail(message)
+    }
+
+    /// Two requests for a vote or a task arrive together in these.
     fn interleaves_handlers(&self, plan: &Plan) -> bool {
-        plan.scenario == "3a-two-candidates" || plan.scenario == "3a-swarm" && plan.seed % 3 == 2
+        let is_sometimes = ["1-job-count", "3a-swarm"].contains(&&*plan.scenario);
+        plan.scenario == "3a-two-candidates" || is_sometimes && plan.seed % 3 == 2
     }
 }
 
@@ -90,20 +111,27 @@ impl SystemUnderTest for GoSystem {
     }
 
     fn as_black_box(&self) -> Option<&dyn BlackBox> {
-        Some(self.services.as_ref()?)
+        match &self.tests {
+            LabTests::Job(job) => Some(job),
+            LabTests::Raft => None,
+            LabTests::Services(services) => Some(services),
+        }
     }
 
     fn recover(&self, _: NodeId, _: &dyn Directory) -> Result<Recovered, String> {
         Ok(Recovered::default())
     }
 
-    fn describe(&self, _: Kind, direction: Direction, body: &[u8]) -> Option<String> {
+    fn describe(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<String> {
+        if self.part.lab == Lab::MapReduce {
+            return requests::describe(kind, body);
+        }
         gob::describe(if direction == Direction::Reply { body } else { split_request(body).1 })
     }
 
     fn handlers(&self) -> Vec<(Kind, Option<String>)> {
         let all = self.part.checkout.handlers.iter();
-        let own = all.filter(|(name, _)| self.services.is_some() || !name.contains('.'));
+        let own = all.filter(|(name, _)| self.part.lab != Lab::Raft || !name.contains('.'));
         own.map(|(name, at)| (Kind::new(name), Some(at.clone()))).collect()
     }
 
@@ -114,9 +142,10 @@ impl SystemUnderTest for GoSystem {
     fn options(&self) -> SystemOptions {
         let mut options = SystemOptions::default();
         // A black box has no checks that would need its disks.
-        options.reads_disks = self.services.is_some();
+        options.reads_disks = self.part.lab != Lab::Raft;
         options.capabilities.snapshots = self.part.name == "3D";
-        options.capabilities.groups = self.services.is_some();
+        options.capabilities.groups = self.part.lab != Lab::Raft;
+        options.file_system = (self.part.lab == Lab::MapReduce).then_some(FileSystem::Ext4);
         options.survives_fork = true;
         options
     }
@@ -124,8 +153,8 @@ impl SystemUnderTest for GoSystem {
     sim::internal::released_option_methods!(SystemUnderTest);
 
     fn adapt_plan(&self, plan: &mut Plan) {
-        match &self.services {
-            Some(services) => services.adapt_plan(plan),
+        match self.as_black_box() {
+            Some(black_box) => black_box.adapt_plan(plan),
             None => raft::plans::adapt(plan),
         }
     }
@@ -149,9 +178,10 @@ impl SystemUnderTest for GoSystem {
     }
 
     fn excuse(&self, scenario: &str, violation: &Violation) -> Option<&'static str> {
-        let is_excused = match &self.services {
-            Some(services) => services.is_excused(scenario, violation),
-            None => raft::plans::is_excused(self.part.checkout, scenario, violation),
+        let is_excused = match &self.tests {
+            LabTests::Job(job) => job.is_excused(scenario, violation),
+            LabTests::Raft => raft::plans::is_excused(self.part.checkout, scenario, violation),
+            LabTests::Services(services) => services.is_excused(scenario, violation),
         };
         is_excused.then_some("the tests of your course lack that scenario")
     }

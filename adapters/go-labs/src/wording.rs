@@ -6,7 +6,7 @@
 use crate::labs::{Design, Lab};
 use crate::lessons::{Advice, LAB_INTERFACE, MISUSED_TIMER, OWN_PANIC, UNORDERED_SAVES};
 use crate::program::GoPart;
-use crate::{raft, services};
+use crate::{mapreduce, raft, services};
 use shardlab_labs::shard::key_to_shard;
 use sim::oracle::Violation;
 use sim::prelude::*;
@@ -25,12 +25,14 @@ const REPLACED: [(&str, &str, &[&str]); 4] = [
 ];
 
 /// Our packages that call the student's code.
-const DRIVERS: [&str; 3] = ["shardlab/server/", "shardlab/service/", "shardlab/node/"];
+const DRIVERS: [&str; 4] =
+    ["shardlab/server/", "shardlab/service/", "shardlab/node/", "shardlab/job/"];
 
 impl GoPart {
     /// In the order of the table.
     fn advice_for(&self, found: &Violation) -> Vec<&'static Advice> {
         let mut table = match self.lab {
+            Lab::MapReduce => Vec::from_iter(mapreduce::ADVICE),
             Lab::Raft => Vec::from_iter(raft::advice::ADVICE),
             _ => services::advice::of(self.checkout.design).collect(),
         };

@@ -6,6 +6,7 @@
 //!
 //! | lab | modules |
 //! |---|---|
+//! | 1 | [`mapreduce`] |
 //! | 2 | [`kv`], [`lock`] |
 //! | 3 | [`raft`] |
 //! | 4 | [`rsm`], [`kv`] |
@@ -17,6 +18,7 @@ mod content;
 mod env;
 pub mod kv;
 pub mod lock;
+pub mod mapreduce;
 pub mod raft;
 pub mod rsm;
 pub mod shard;
@@ -30,7 +32,7 @@ pub use env::{Env, Rpc};
 pub use labrpc::{Index, Kind, NodeId, Rng, Term, Time};
 #[doc(hidden)]
 pub use submission::PlantedBug;
-pub use submission::Submission;
+pub use submission::{FullSubmission, Submission};
 
 /// Lets you write the methods of a trait as `async fn`.
 ///

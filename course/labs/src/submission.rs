@@ -6,19 +6,21 @@
 use crate::Env;
 use crate::kv::{KvClerk, ReplicatedKv, SingleKv};
 use crate::lock::Lock;
+use crate::mapreduce::{Application, Coordinator, SharedFiles, Worker};
 use crate::raft::{NewRaft, Raft};
 use crate::rsm::{RaftLink, Rsm, StateMachine};
 use crate::shard::{ConnectGroup, GroupClerk, ShardController, ShardGroup, ShardedKv};
 use crate::txn::{LeasedKv, RangeClerk, TxnClerk, TxnGroups, TxnStore};
-use labrpc::NodeId;
-use std::sync::Arc;
+use futures::future::{self, BoxFuture};
+use labrpc::{NodeId, lock};
+use std::sync::{Arc, Mutex};
 
 type NewLock = fn(Env, Box<dyn KvClerk>, String) -> Box<dyn Lock>;
 type NewRsm = fn(Env, RaftLink, Box<dyn StateMachine>) -> Arc<dyn Rsm>;
 type NewController = fn(Env, Box<dyn KvClerk>, ConnectGroup) -> Box<dyn ShardController>;
 type NewShardedClerk = fn(Env, Box<dyn ShardController>, ConnectGroup) -> Box<dyn KvClerk>;
 
-/// The implementations of all labs. Those that are not set report *not written yet*.
+/// The implementations of labs 2 to 5. Those that are not set report *not written yet*.
 #[derive(Clone, Copy)]
 pub struct Submission {
     /// See [`SingleKv::serve`].
@@ -142,4 +144,59 @@ impl Submission {
     pub fn with_txn_store<S: TxnStore>(self) -> Submission {
         Submission { serve_txn_store: S::serve, txn_clerk: S::clerk, ..self }
     }
+}
+
+/// Starts a coordinator, and returns its `is_done`.
+type StartCoordinator = fn(Env, Vec<String>, usize) -> Box<dyn Fn() -> bool + Send>;
+type RunWorker = fn(Env, NodeId, SharedFiles, Application) -> BoxFuture<'static, ()>;
+
+/// A [`Submission`] together with lab 1, for which that type has no fields.
+#[derive(Clone, Copy)]
+#[non_exhaustive]
+pub struct FullSubmission {
+    /// Labs 2 to 5.
+    pub later_labs: Submission,
+    #[doc(hidden)]
+    pub start_coordinator: StartCoordinator,
+    #[doc(hidden)]
+    pub run_worker: RunWorker,
+    /// The bugs that can be planted in lab 1.
+    #[doc(hidden)]
+    pub bugs: &'static [PlantedBug],
+}
+
+/// Lab 1 reports *not written yet*.
+impl From<Submission> for FullSubmission {
+    fn from(later_labs: Submission) -> FullSubmission {
+        FullSubmission {
+            later_labs,
+            start_coordinator: |_, _, _| crate::unfinished!("1"),
+            run_worker: |_, _, _, _| crate::unfinished!("1"),
+            bugs: &[],
+        }
+    }
+}
+
+impl FullSubmission {
+    /// Sets the coordinator and the worker of lab 1.
+    pub fn with_map_reduce<C: Coordinator, W: Worker>(self) -> FullSubmission {
+        let run_worker: RunWorker = |env, to, files, app| Box::pin(W::run(env, to, files, app));
+        FullSubmission { start_coordinator: start_coordinator::<C>, run_worker, ..self }
+    }
+
+    #[doc(hidden)]
+    pub fn with_bugs(self, bugs: &'static [PlantedBug]) -> FullSubmission {
+        FullSubmission { bugs, ..self }
+    }
+}
+
+fn start_coordinator<C: Coordinator>(
+    env: Env,
+    inputs: Vec<String>,
+    reduce_tasks: usize,
+) -> Box<dyn Fn() -> bool + Send> {
+    let coordinator = Arc::new(Mutex::new(C::new(env.clone(), inputs, reduce_tasks)));
+    let handler = coordinator.clone();
+    env.handle(move |request: C::Request| future::ready(lock(&handler).handle(request)));
+    Box::new(move || lock(&coordinator).is_done())
 }

@@ -9,6 +9,7 @@ pub mod kvraft;
 pub mod kvsrv;
 pub mod leases;
 pub mod lock;
+pub mod mapreduce;
 pub mod raft;
 pub mod rsm;
 pub mod shardctrler;
@@ -16,9 +17,17 @@ pub mod shardgrp;
 pub mod shardkv;
 pub mod txn;
 
-use shardlab_labs::Submission;
+use shardlab_labs::{FullSubmission, Submission};
 
 /// The implementations that the tester runs.
+pub fn full_submission() -> FullSubmission {
+    let labs = FullSubmission::from(submission());
+    //~ bug
+    let labs = labs.with_bugs(bugs::OF_MAP_REDUCE);
+    labs.with_map_reduce::<mapreduce::JobCoordinator, mapreduce::JobWorker>()
+}
+
+/// The implementations of labs 2 to 5.
 pub fn submission() -> Submission {
     let labs = Submission::EMPTY;
     //~ bug

@@ -2,7 +2,7 @@
 
 use labrpc::{Direction, Kind, NodeId};
 use shardlab_labs::raft::{AppendOutcome, Message, RaftConfig};
-use shardlab_labs::{Env, RunSettings, Submission};
+use shardlab_labs::{Env, PlantedBug, RunSettings, Submission};
 use sim::plan::{Knobs, Plan};
 use sim::system::black_box::Referee;
 use sim::system::{BugInfo, MessageClass, MessageSummary};
@@ -34,15 +34,13 @@ impl PartUnderTest {
     /// The bugs that this part teaches.
     pub fn bugs(&self) -> Vec<BugInfo> {
         let all = self.submission.bugs.iter().copied().flatten();
-        all.filter(|bug| bug.part == self.part)
-            .map(|bug| BugInfo {
-                name: bug.name,
-                about: bug.about,
-                directed: Some((bug.scenario, bug.check)),
-                classification: None,
-            })
-            .collect()
+        all.filter(|bug| bug.part == self.part).map(bug_info).collect()
     }
+}
+
+pub fn bug_info(bug: &PlantedBug) -> BugInfo {
+    let directed = Some((bug.scenario, bug.check));
+    BugInfo { name: bug.name, about: bug.about, directed, classification: None }
 }
 
 /// The settings of the server `me` in a group of these servers.

@@ -11,6 +11,7 @@ mod key_group;
 mod kvraft;
 mod kvsrv;
 pub mod lessons;
+mod mapreduce;
 pub mod preflight;
 mod raft;
 mod sandbox;
@@ -37,6 +38,10 @@ pub mod internal {
     pub use crate::kvraft::{TESTS as REPLICATED_TESTS, store::ReplicatedKvOp};
     pub use crate::kvsrv::{LockStep, SingleKvOp, TESTS as SINGLE_TESTS};
     pub use crate::lessons::name_shard;
+    pub use crate::mapreduce::{
+        CHECKS as JOB_CHECKS, COORDINATOR, JobLayout, JobProcess, JobProgram, JobPrograms,
+        ProcessEnd, SCENARIOS as JOB_SCENARIOS, begin as begin_job, check_plan as check_job_plan,
+    };
     pub use crate::service_faults::{FaultSeries, millis_in, without_replies};
     pub use crate::services::{
         ControllerHandle, KeyClient, KeyStore, LockHandle, ServerRole, ServiceRun, ServiceTests,
@@ -47,7 +52,7 @@ pub mod internal {
     };
 }
 
-use shardlab_labs::Submission;
+use shardlab_labs::{FullSubmission, Submission};
 use sim::scenario::Suite;
 use std::process::ExitCode;
 
@@ -58,52 +63,101 @@ pub struct CoursePart {
     pub name: &'static str,
     /// What students build.
     pub title: &'static str,
+    suite: SuiteMaker,
+}
+
+#[derive(Clone, Copy)]
+enum SuiteMaker {
+    MapReduce,
+    Later(fn(&'static str, Submission) -> Suite),
+}
+
+const fn part(
+    name: &'static str,
+    title: &'static str,
     suite: fn(&'static str, Submission) -> Suite,
+) -> CoursePart {
+    CoursePart { name, title, suite: SuiteMaker::Later(suite) }
 }
 
 impl CoursePart {
     /// The tests of this part for a submission. The suite has the name of the part.
     pub fn suite(&self, submission: Submission) -> Suite {
-        (self.suite)(self.name, submission)
+        self.suite_for(submission.into())
+    }
+
+    /// Like [`suite`](Self::suite), for a submission that may have lab 1.
+    pub fn suite_for(&self, submission: FullSubmission) -> Suite {
+        match self.suite {
+            SuiteMaker::MapReduce => mapreduce::suite(self.name, submission),
+            SuiteMaker::Later(suite) => suite(self.name, submission.later_labs),
+        }
     }
 }
 
-/// All parts, in the order of the course.
+const MAP_REDUCE: CoursePart =
+    CoursePart { name: "1", title: "MapReduce", suite: SuiteMaker::MapReduce };
+
+/// All parts, in the order of the course: lab 1, and then [`PARTS`].
+pub fn all_parts() -> impl Iterator<Item = &'static CoursePart> {
+    std::iter::once(&MAP_REDUCE).chain(PARTS)
+}
+
+/// The parts of labs 2 to 5, which a [`Submission`] implements.
 pub const PARTS: &[CoursePart] = &[
-    CoursePart { name: "2", title: "Key/value server and lock", suite: kvsrv::suite },
-    CoursePart { name: "3A", title: "Raft: leader election", suite: raft::suite },
-    CoursePart { name: "3B", title: "Raft: log replication", suite: raft::suite },
-    CoursePart { name: "3C", title: "Raft: persistence", suite: raft::suite },
-    CoursePart { name: "3D", title: "Raft: log compaction", suite: raft::suite },
-    CoursePart { name: "4A", title: "Replicated state machine", suite: kvraft::suite },
-    CoursePart { name: "4B", title: "Key/value service on Raft", suite: kvraft::suite },
-    CoursePart { name: "4C", title: "Key/value service with snapshots", suite: kvraft::suite },
-    CoursePart { name: "5A", title: "Sharded store: moving shards", suite: shard::suite },
-    CoursePart { name: "5B", title: "Sharded store: a failed controller", suite: shard::suite },
-    CoursePart { name: "5C", title: "Sharded store: concurrent controllers", suite: shard::suite },
-    CoursePart { name: "5D", title: "Leases, ranges and transactions", suite: txn::suite },
+    part("2", "Key/value server and lock", kvsrv::suite),
+    part("3A", "Raft: leader election", raft::suite),
+    part("3B", "Raft: log replication", raft::suite),
+    part("3C", "Raft: persistence", raft::suite),
+    part("3D", "Raft: log compaction", raft::suite),
+    part("4A", "Replicated state machine", kvraft::suite),
+    part("4B", "Key/value service on Raft", kvraft::suite),
+    part("4C", "Key/value service with snapshots", kvraft::suite),
+    part("5A", "Sharded store: moving shards", shard::suite),
+    part("5B", "Sharded store: a failed controller", shard::suite),
+    part("5C", "Sharded store: concurrent controllers", shard::suite),
+    part("5D", "Leases, ranges and transactions", txn::suite),
 ];
 
-/// The suites of all parts.
+/// The suites of [`PARTS`].
 pub fn suites(submission: Submission) -> Vec<Suite> {
     PARTS.iter().map(|part| part.suite(submission)).collect()
+}
+
+/// The suites of [`all_parts`].
+pub fn all_suites(submission: FullSubmission) -> Vec<Suite> {
+    all_parts().map(|part| part.suite_for(submission)).collect()
 }
 
 /// The command line of a student: `run 3A`, `replay`, `view` and the other commands of the
 /// laboratory.
 pub fn main(submission: Submission) -> ExitCode {
-    if std::env::args_os().nth(1).is_some_and(|first| first == worker::ARGUMENT) {
-        return worker::main(submission);
-    }
-    sim::cli::main(&suites(submission))
+    plain_main(&|| suites(submission))
 }
 
 /// Like [`main`], but applies the grader's rules to the source, and `run` repeats its first seed.
 /// `sources` has the name and the text of each file of the submission.
 pub fn main_with_sources(submission: Submission, sources: &[(&str, &str)]) -> ExitCode {
+    checking_main(&|| suites(submission), sources)
+}
+
+/// The same commands with lab 1: [`main_with_sources`] if there are sources, and else [`main`].
+pub fn full_main(submission: FullSubmission, sources: &[(&str, &str)]) -> ExitCode {
+    let suites = || all_suites(submission);
+    if sources.is_empty() { plain_main(&suites) } else { checking_main(&suites, sources) }
+}
+
+fn plain_main(suites: &dyn Fn() -> Vec<Suite>) -> ExitCode {
+    if std::env::args_os().nth(1).is_some_and(|first| first == worker::ARGUMENT) {
+        return worker::main(suites);
+    }
+    sim::cli::main(&suites())
+}
+
+fn checking_main(suites: &dyn Fn() -> Vec<Suite>, sources: &[(&str, &str)]) -> ExitCode {
     let first = std::env::args_os().nth(1).unwrap_or_default();
     if first == sim::campaign::WORKER || first == worker::ARGUMENT {
-        return main(submission);
+        return plain_main(suites);
     }
     if let Err(refusal) = sources.iter().try_for_each(|(name, text)| scan::check(name, text)) {
         userio::errln!("error: the grader would refuse this submission: {refusal}");
@@ -111,7 +165,7 @@ pub fn main_with_sources(submission: Submission, sources: &[(&str, &str)]) -> Ex
     }
     let repeating = sim::cli::command_named_by_file()
         .mut_subcommand("run", |run| run.mut_arg("repeat_seeds", |it| it.default_value("1")));
-    let code = sim::cli::execute(&suites(submission), &sim::cli::parse(repeating))
+    let code = sim::cli::execute(&suites(), &sim::cli::parse(repeating))
         .expect("the program has only the laboratory's commands");
     if first != "run" && first != "hunt" {
         return code;

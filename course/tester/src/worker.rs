@@ -8,7 +8,6 @@ pub use crate::sandbox::MEMORY_LIMIT;
 
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
-use shardlab_labs::Submission;
 use sim::campaign::{Finding, Job, RunCommands, failure_report};
 use sim::internal::record_last_run;
 use sim::plan::Plan;
@@ -92,16 +91,16 @@ pub struct ShownFailure {
 }
 
 /// Answers requests until the grader closes the socket.
-pub(crate) fn main(submission: Submission) -> ExitCode {
-    serve(submission).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
+pub(crate) fn main(suites: &dyn Fn() -> Vec<Suite>) -> ExitCode {
+    serve(suites).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
 }
 
-fn serve(submission: Submission) -> Option<()> {
+fn serve(suites: &dyn Fn() -> Vec<Suite>) -> Option<()> {
     let cpu_seconds = std::env::args().nth(2)?.parse().ok()?;
     let confined = crate::sandbox::confine(cpu_seconds).map_err(|why| why.to_string());
     send(&WorkerReply::Ready(confined.clone()))?;
     confined.ok()?;
-    let suites = crate::suites(submission);
+    let suites = suites();
     let suite_of = |plan: &Plan| suites.iter().find(|suite| suite.name == plan.suite);
     for line in std::io::stdin().lines() {
         let line = line.ok()?;

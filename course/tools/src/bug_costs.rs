@@ -53,7 +53,7 @@ as their origin, in our simulator, with fewer checks.
 
 #[derive(clap::Args)]
 pub struct BugCostsArgs {
-    /// Grade the planted bugs in these labs or parts, such as 2,3A [default: all].
+    /// Grade the planted bugs in these labs or parts, such as 2,3A or all [default: labs 2 to 5].
     #[arg(long, value_delimiter = ',', value_name = "LABS")]
     labs: Vec<String>,
     /// Grade only these bugs.

@@ -22,7 +22,13 @@ pub use cli::{add_commands, execute};
 #[doc(hidden)]
 pub use compat::{ABOUT, command, main};
 
-/// The suites of all parts, for the reference solution.
+/// The suites of labs 2 to 5, for the reference solution.
 pub fn reference_suites() -> Vec<sim::scenario::Suite> {
     tester::suites(solution::submission())
+}
+
+/// The same, after that of lab 1.
+#[doc(hidden)]
+pub fn all_reference_suites() -> Vec<sim::scenario::Suite> {
+    tester::all_suites(solution::full_submission())
 }

@@ -6,6 +6,7 @@
 //! such as two leaders. So some of these events lie outside the causal past of the last one.
 
 mod faults;
+mod jobs;
 mod services;
 
 pub use faults::{FaultCounts, key_sentence};
@@ -60,7 +61,8 @@ impl<'a> Story<'a> {
                 is_of_service: false,
             };
         };
-        let of_service = services::threads(timeline, violation);
+        let of_service =
+            jobs::threads(timeline, violation).or_else(|| services::threads(timeline, violation));
         let is_of_service = of_service.is_some();
         let threads = match of_service {
             Some(own) => {

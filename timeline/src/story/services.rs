@@ -12,7 +12,8 @@ use std::collections::BTreeSet;
 
 /// The checks that judge a server, and not what a client gets.
 const OF_SERVERS: &str = "panic data-race deadlock endless-loop memory-limit election-safety \
-    disk-size same-order submit-result submit-returns snapshot-state snapshot-due agreement";
+    disk-size same-order submit-result submit-returns snapshot-state snapshot-due agreement \
+    early-exit worker-exits";
 
 /// A server that takes longer for an answer, in nanoseconds, has waited for something.
 const AT_ONCE: u64 = 3_000_000;

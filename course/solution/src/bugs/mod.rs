@@ -3,9 +3,12 @@
 
 mod kvraft;
 mod kvsrv;
+mod mapreduce;
 mod raft;
 mod shard;
 mod txn;
+
+pub use mapreduce::{BUGS as OF_MAP_REDUCE, skips_missing_files};
 
 use shardlab_labs::PlantedBug;
 

@@ -1,8 +1,18 @@
-//! The lessons of labs 2, 4 and 5, and those that all parts share.
+//! The lessons of labs 1, 2, 4 and 5, and those that all parts share.
 
 use super::{Lesson, lesson};
 
 pub const LESSONS: &[Lesson] = &[
+    lesson(
+        "panic",
+        "1"..="1",
+        "Look at the line given in the message, then at this node's last events. If a file is \
+         missing, a reduce task may have begun before all map tasks had finished. If a file cannot \
+         be decoded, another worker may not have finished writing it: write to a temporary file, \
+         and rename it. A call returns `None` once the coordinator has exited.",
+    )
+    .property("Your code does not panic")
+    .source("the assertions of your code, and of the types that it uses"),
     lesson(
         "panic",
         "2"..="5D",
@@ -14,7 +24,7 @@ pub const LESSONS: &[Lesson] = &[
     .source("the assertions of your code, and of the types that it uses"),
     lesson(
         "budget-exceeded",
-        "2"..="5D",
+        "1"..="5D",
         "Look for a repeating pattern at the end of the trace. Likely causes are retrying without \
          a pause, a very short timeout, or a new request for every reply.",
     )

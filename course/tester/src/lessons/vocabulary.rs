@@ -12,7 +12,7 @@ const TERMS: &[(&str, &[&str])] = &[
     ("3D", &["snapshot*", "install*", "compact*"]),
     ("4A", &["submit", "wrongleader"]),
     ("5A", &["shard", "shards", "controller*", "freez*", "frozen"]),
-    ("5D", &["lease*", "transact*", "coordinator*"]),
+    ("5D", &["lease*", "transact*"]),
     (NEVER, &["thesis", "session*", "pre", "learner*", "membership", "members", "scan"]),
     (NEVER, &["runner", "oracle", "ghost", "nemesis", "efficiency", "disarm"]),
 ];

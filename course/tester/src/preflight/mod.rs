@@ -69,7 +69,7 @@ fn changed_root(course: &Path, names: &NamesInUse) -> Option<SourceWarning> {
     if code(&userio::text::read(&file, userio::text::TextLimits::SMALL).ok()?) == code(ROOT_FILE) {
         return None;
     }
-    let added = names.of_root.iter().find(|(name, _)| !is_module(name) && *name != "submission");
+    let added = names.of_root.iter().find(|(name, _)| !is_module(name) && !is_function(name));
     let user = added.map(|(name, place)| format!(" {place} needs `crate::{name}` from it."));
     let text = format!(
         "`solution/src/lib.rs` is changed, but the grader uses the original.{} Move your code into \
@@ -81,6 +81,10 @@ fn changed_root(course: &Path, names: &NamesInUse) -> Option<SourceWarning> {
 
 fn is_module(name: &str) -> bool {
     ROOT_FILE.contains(&format!("pub mod {name};"))
+}
+
+fn is_function(name: &str) -> bool {
+    ROOT_FILE.contains(&format!("pub fn {name}("))
 }
 
 fn ignored_files(course: &Path) -> Vec<SourceWarning> {

@@ -18,7 +18,8 @@ use tester::lessons::{texts_of, unknown_term};
 
 /// The first and the last part in which these checks of the laboratory can fail.
 const REACHABLE: &[(&str, &str, &str)] = &[
-    ("2", "5D", "panic not-written budget-exceeded progress message-count"),
+    ("1", "5D", "panic not-written budget-exceeded"),
+    ("2", "5D", "progress message-count"),
     ("2", "2", "linearizability availability checker-inconclusive"),
     ("3A", "3D", "election-safety vote-once monotonic term-catch-up persist-before-send"),
     ("3A", "3D", "disruptive-server resources convergence"),
@@ -80,7 +81,7 @@ impl UnknownTerms {
 #[test]
 fn each_check_that_can_fail_in_a_part_has_a_lesson_in_its_terms() {
     let mut unknown = UnknownTerms::default();
-    for suite in tester::suites(Submission::EMPTY) {
+    for suite in tester::all_suites(Submission::EMPTY.into()) {
         let (part, mut checks) = (suite.name, suite.own_checks());
         for check in sim::oracle::all_checks() {
             let is_in = |names: &str| names.split(' ').any(|name| name == check.id);
@@ -101,8 +102,10 @@ fn each_check_that_can_fail_in_a_part_has_a_lesson_in_its_terms() {
 
 #[test]
 fn the_report_and_the_events_of_each_planted_bug_use_the_terms_of_its_part() {
-    let (suites, mut unknown) = (tester::suites(solution::submission()), UnknownTerms::default());
-    for bug in solution::submission().bugs.iter().copied().flatten() {
+    let labs = solution::full_submission();
+    let suites = tester::all_suites(labs);
+    let mut unknown = UnknownTerms::default();
+    for bug in labs.later_labs.bugs.iter().copied().flatten().chain(labs.bugs) {
         let suite = suites.iter().find(|suite| suite.name == bug.part).unwrap();
         let plan = |seed| suite.plan(suite.scenario(bug.scenario).unwrap(), seed, Some(bug.name));
         let fails =
@@ -116,7 +119,8 @@ fn the_report_and_the_events_of_each_planted_bug_use_the_terms_of_its_part() {
 #[test]
 fn the_events_of_each_test_before_snapshots_use_the_terms_of_its_part() {
     let mut unknown = UnknownTerms::default();
-    for suite in tester::suites(solution::submission()).iter().filter(|it| it.name < "3D") {
+    for suite in tester::all_suites(solution::full_submission()).iter().filter(|it| it.name < "3D")
+    {
         for scenario in &suite.scenarios {
             unknown.read(suite.name, scenario.about);
             for seed in sim::testing::seeds_or(1) {

@@ -3,6 +3,7 @@
 mod false_errors;
 mod figure_2;
 mod lessons;
+mod mapreduce;
 mod reference;
 mod reports;
 mod rsm;

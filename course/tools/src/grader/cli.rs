@@ -13,11 +13,11 @@ use std::cell::Cell;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use tester::PARTS;
 
 #[derive(Args)]
 struct RulesArgs {
-    /// Grade this part, such as 3B, or this lab, such as 3. Can be repeated [default: all parts].
+    /// Grade this part, such as 3B, this lab, such as 3, or all. Can be repeated [default: labs 2
+    /// to 5].
     #[arg(long, value_name = "PART", value_delimiter = ',')]
     part: Vec<String>,
     /// Derive the seeds from this file, which must be at least 16 bytes long and kept secret from
@@ -113,7 +113,7 @@ fn parse_memory(text: &str) -> Result<u64, String> {
 impl RulesArgs {
     fn rules(&self) -> Result<GradingRules, String> {
         let names = select_parts(&self.part)?;
-        let parts = PARTS.iter().copied().filter(|part| names.contains(part.name)).collect();
+        let parts = tester::all_parts().copied().filter(|part| names.contains(part.name)).collect();
         let secret = GradingSecret::read(&self.secret)?;
         let hang_after = Duration::from_secs(self.hang_after);
         Ok(GradingRules { parts, secret, seeds: self.seeds, hang_after })

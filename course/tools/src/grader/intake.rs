@@ -11,6 +11,8 @@ use tester::scan::{self, MAX_FILE_BYTES};
 const PLACES: [&[&str]; 3] = [&["solution", "src"], &["src"], &[]];
 /// The file that always comes from the kit.
 pub const ROOT_FILE: &str = "lib.rs";
+/// No other lab uses this file, and the handouts before release 0.1.4 lack it.
+const FILE_OF_LAB_1: &str = "mapreduce.rs";
 /// A note names at most this many files.
 const MAX_NAMES: usize = 10;
 
@@ -19,10 +21,12 @@ const MAX_NAMES: usize = 10;
 pub fn read(
     submission: &Path,
     skeleton: &SolutionFiles,
+    has_lab_1: bool,
     is_result: &dyn Fn(&Path) -> bool,
     notes: &mut Vec<String>,
 ) -> Result<SolutionFiles, String> {
-    let listed = Vec::from_iter(skeleton.keys().filter(|name| *name != ROOT_FILE).cloned());
+    let is_listed = |name: &&String| *name != ROOT_FILE && (has_lab_1 || *name != FILE_OF_LAB_1);
+    let listed = Vec::from_iter(skeleton.keys().filter(is_listed).cloned());
     let dir = source_dir(submission, &listed)?;
     let (present, missing): (Vec<_>, Vec<_>) =
         listed.into_iter().partition(|name| exists(&dir.join(name)));

@@ -32,6 +32,7 @@ pub use secret::GradingSecret;
 
 use crate::kit::{CompileError, Kit};
 use crate::limits::ChildLimits;
+use crate::selection::MAP_REDUCE;
 use crate::skeleton::{self, SolutionFiles};
 use budget::{GradingBudget, take_turns};
 use part::PartUnderGrading;
@@ -83,8 +84,9 @@ impl<'a> Grader<'a> {
 
     fn fill(&self, sheet: &GradeSheet<'_>, submission: &Path, jobs: usize) -> Result<(), String> {
         let (limits, mut notes) = (self.budget.start(), Vec::new());
+        let has_lab_1 = self.rules.parts.iter().any(|part| part.name == MAP_REDUCE);
         let is_result = |file: &Path| sheet.observer.has_written(file);
-        let files = intake::read(submission, &self.skeleton, &is_result, &mut notes);
+        let files = intake::read(submission, &self.skeleton, has_lab_1, &is_result, &mut notes);
         notes.iter().for_each(|note| sheet.note(note));
         let build = tempfile::tempdir()
             .map_err(|why| format!("cannot create a temporary directory: {why} (set `TMPDIR`)"))?;

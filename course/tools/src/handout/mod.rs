@@ -10,7 +10,7 @@ use crate::carried::CARGO_CONFIG;
 use crate::kit::{Kit, prune_lock_file};
 use crate::output::{FileTree, require_empty, wrap, write_tree};
 use crate::planted::reference_suite;
-use crate::selection::{lab_of, select_parts};
+use crate::selection::{ALL, MAP_REDUCE, lab_of, select_parts};
 use crate::skeleton::{cut_files, solution_files};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -33,8 +33,8 @@ const WEBSITE: &str = "   The book is easiest to read [in a browser](book/html/i
 pub struct NewCourseArgs {
     /// Create the course in this directory, which must be new or empty.
     dir: PathBuf,
-    /// Assign these labs or parts, such as 2,3 or 3A,3B [default: all].
-    #[arg(long, value_delimiter = ',', value_name = "LABS")]
+    /// Assign these labs or parts, such as 2,3 or 3A,3B.
+    #[arg(long, value_delimiter = ',', value_name = "LABS", default_value = ALL)]
     labs: Vec<String>,
 }
 
@@ -59,6 +59,9 @@ pub fn create(args: &NewCourseArgs) -> Result<u8, String> {
     let (dir, first) = (userio::path::quoted(&args.dir), assigned.first().unwrap_or(&""));
     userio::outln!("Created a course with {}. Try it:", listed(&assigned));
     userio::outln!("  cd {dir} && cargo run -- run {first}");
+    if assigned.contains(MAP_REDUCE) {
+        userio::outln!("Lab 1 is graded only if you name it, with `--part 1` or `--part all`.");
+    }
     Ok(sim::cli::OK)
 }
 
@@ -146,7 +149,7 @@ fn readme(
 ) -> Result<String, String> {
     let solution = solution_files(checkout)?;
     let mut rows = String::new();
-    for part in tester::PARTS.iter().filter(|part| assigned.contains(part.name)) {
+    for part in tester::all_parts().filter(|part| assigned.contains(part.name)) {
         let (name, title, chapter) = (part.name, part.title, part.name.to_lowercase());
         let marker = format!("//~ begin {name} ");
         let to_edit = solution.iter().filter(|(_, text)| text.contains(&marker));

@@ -1,0 +1,130 @@
+//! The operations in a plan of lab 1, and which plans are fair.
+
+use super::COORDINATOR;
+use super::job::{JobSpec, TITLES};
+use crate::workload::ops_of;
+use labrpc::NodeId;
+use labrpc::sim::{DiskConditions, DurationRange, NetConditions};
+use serde::{Deserialize, Serialize};
+use sim::plan::{Action, Plan, Selector, Step};
+use std::time::Duration;
+
+const MAX_REDUCE_TASKS: usize = 100;
+/// A task must end well before the coordinator gives it to another worker.
+const LONGEST_TASK: Duration = Duration::from_secs(5);
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum JobOp {
+    /// Describes the job, which starts with the run. This operation returns at once.
+    Job(JobSpec),
+    /// Returns at this moment, so that the script can aim a fault at it.
+    Await(Moment),
+}
+
+/// A moment that has not come by the end of its phase, or of the job, counts as reached.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Moment {
+    pub(super) event: JobEvent,
+    /// `None`: any worker.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) worker: Option<NodeId>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum JobEvent {
+    /// A worker calls the map function.
+    Map,
+    /// A worker reads a file that is not an input, which usually begins a reduce task.
+    Fetch,
+    /// A worker calls the reduce function.
+    Reduce,
+    /// A worker maps an input or reduces a key that another call has already had.
+    Repeat,
+    /// The coordinator reports that the job is done.
+    Done,
+}
+
+pub(super) fn job_of(plan: &Plan) -> Result<JobSpec, String> {
+    let mut jobs = ops_of(plan)?.into_iter().filter_map(|op| match op {
+        JobOp::Job(job) => Some(job),
+        JobOp::Await(_) => None,
+    });
+    let job = jobs.next().filter(|_| jobs.next().is_none());
+    job.ok_or_else(|| "a plan of lab 1 needs exactly one operation `job`".into())
+}
+
+/// Checks that a correct solution of lab 1 passes a plan.
+///
+/// # Errors
+/// Why it may not.
+pub fn check_plan(plan: &Plan) -> Result<(), String> {
+    let job = job_of(plan)?;
+    check_job(&job)?;
+    let workers = plan.server_count() - 1;
+    if workers < if job.expect.is_some() { 2 } else { 1 } || plan.groups > 1 {
+        return Err("lab 1 needs one group with a coordinator and a worker, or two workers for \
+                    `expect`"
+            .into());
+    }
+    let net = NetConditions { delay: plan.net.delay, ..NetConditions::default() };
+    let DiskConditions { sync, keep, tear, .. } = plan.disk;
+    let disk =
+        DiskConditions { sync, keep, tear, write: DurationRange::ZERO, ..Default::default() };
+    if plan.net != net || plan.disk != disk || !plan.clocks.is_empty() || !plan.triggers.is_empty()
+    {
+        return Err("lab 1 has no triggers, and no faults of the network, disks or clocks".into());
+    }
+    if !plan.final_phase.serve {
+        return Err("lab 1 checks the output in the final phase, so `serve` must be true".into());
+    }
+    let mut actions = Vec::from_iter(plan.faults.iter().map(|it| &it.action));
+    add_actions(&plan.script, &mut actions);
+    actions.retain(|it| !matches!(it, Action::Invoke { .. }));
+    if job.expect.is_some() && !actions.is_empty() {
+        return Err("a job with `expect` needs a plan without faults".into());
+    }
+    match actions.into_iter().all(is_fault_of_worker) {
+        true => Ok(()),
+        false => Err("lab 1 can only crash, restart, pause and resume single workers".into()),
+    }
+}
+
+fn check_job(job: &JobSpec) -> Result<(), String> {
+    if !(1..=TITLES.len()).contains(&job.inputs) {
+        return Err(format!("`inputs` is {}; must be 1 to {}", job.inputs, TITLES.len()));
+    }
+    if !(1..=MAX_REDUCE_TASKS).contains(&job.reduce_tasks) {
+        let tasks = job.reduce_tasks;
+        return Err(format!("`reduce-tasks` is {tasks}; must be 1 to {MAX_REDUCE_TASKS}"));
+    }
+    let is_valid = |it: DurationRange| it.min.0 <= it.max.0 && it.max.0 <= LONGEST_TASK;
+    match is_valid(job.map_time) && is_valid(job.reduce_time) {
+        true => Ok(()),
+        false => Err(format!("`map-time` and `reduce-time` must be ranges up to {LONGEST_TASK:?}")),
+    }
+}
+
+fn add_actions<'a>(steps: &'a [Step], actions: &mut Vec<&'a Action>) {
+    for step in steps {
+        match step {
+            Step::Do(action) => actions.push(action),
+            Step::Repeat { steps, .. } => add_actions(steps, actions),
+            _ => {}
+        }
+    }
+}
+
+fn is_fault_of_worker(action: &Action) -> bool {
+    let (Action::Crash { who, power: false }
+    | Action::CrashAt { who, power: false, .. }
+    | Action::Restart(who)
+    | Action::Pause(who)
+    | Action::Resume(who)) = action
+    else {
+        return false;
+    };
+    matches!(who, Selector::Server(node) if *node != COORDINATOR)
+}

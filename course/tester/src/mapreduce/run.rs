@@ -1,0 +1,247 @@
+//! One run of a job: starts its processes, follows their faults, and checks the result.
+
+use super::checks::{EARLY_EXIT, JOB_FINISHES, PARALLEL_TASKS, WORKER_EXITS};
+use super::job::{Expectation, Job};
+use super::output::{self, OutputFlaw};
+use super::plans::{JobEvent, JobOp, Moment, job_of};
+use super::process::{JobProcess, ProcessEnd};
+use super::record::{Ending, JobRecord, has_overlap};
+use super::{COORDINATOR, causes};
+use crate::workload::parse;
+use futures::channel::oneshot;
+use futures::future::{self, BoxFuture};
+use labrpc::sim::{Observed, SimDuration, View};
+use labrpc::{Env, NodeId, Time, lock};
+use serde_json::Value;
+use sim::oracle::CheckInfo;
+use sim::plan::Plan;
+use sim::system::black_box::{BlackBoxClient, BlackBoxRun, LeaderProbe, Referee};
+use sim::system::{CheckFailures, RunChecker};
+use std::pin::pin;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+/// As in the course, workers start this long after the coordinator, or after their last exit.
+const START_DELAY: Duration = Duration::from_secs(1);
+const START_JITTER: Duration = Duration::from_millis(30);
+/// Without faults, the job must begin a new task or end within this time.
+const STALL: Duration = Duration::from_secs(45);
+/// After the job, workers get this long to finish an old task and exit.
+const EXIT_TIME: Duration = Duration::from_secs(15);
+const POLL: Duration = Duration::from_millis(250);
+pub(super) const LONGEST_AWAIT: Duration = Duration::from_secs(40);
+/// Far more than a job needs, so that the limits above decide.
+pub(super) const FINAL_PHASE: SimDuration = SimDuration::secs(300);
+
+/// Where and how the programs of one language run.
+#[derive(Clone, Copy)]
+pub struct JobLayout {
+    /// The working directory, as the start of a name on the disk.
+    pub directory: &'static str,
+    /// What leads from there to the input files.
+    pub input_prefix: &'static str,
+    /// Whether a worker that exits early is replaced, unless the test is about such exits.
+    pub replaces_workers: bool,
+}
+
+/// Runs the program of a node until it ends.
+pub type JobProgram = Box<dyn Fn(Arc<JobProcess>) -> BoxFuture<'static, ProcessEnd> + Send + Sync>;
+
+/// The code under test in one run.
+pub trait JobPrograms: Send + Sync {
+    /// The same for the whole run.
+    fn layout(&self) -> JobLayout;
+
+    /// Prepares one boot of a node. The coordinator's program must store the input files.
+    fn boot(self: Arc<Self>, env: &Env) -> JobProgram;
+}
+
+pub(super) struct JobRun {
+    pub(super) referee: Arc<dyn Referee>,
+    pub(super) job: Job,
+    pub(super) layout: JobLayout,
+    /// The world's observer takes this lock, so its holder must not use an `Env` or the referee.
+    pub(super) record: Arc<Mutex<JobRecord>>,
+    programs: Arc<dyn JobPrograms>,
+    awaited: Mutex<Vec<(Moment, oneshot::Sender<()>)>>,
+}
+
+/// Begins a run.
+///
+/// # Panics
+/// If the plan has not passed [`check_plan`](super::check_plan).
+pub fn begin(
+    plan: &Plan,
+    referee: Arc<dyn Referee>,
+    programs: Arc<dyn JobPrograms>,
+) -> Arc<dyn BlackBoxRun> {
+    let layout = programs.layout();
+    let spec = job_of(plan).expect("the plan fits the system under test");
+    let job = Job::draw(spec, plan.seed, layout.input_prefix);
+    let record = Arc::default();
+    referee.add_checker(Box::new(FaultWatcher(Arc::clone(&record))));
+    Arc::new(JobRun { referee, job, layout, record, programs, awaited: Mutex::default() })
+}
+
+impl JobRun {
+    fn is_done(&self) -> bool {
+        lock(&self.record).is_done
+    }
+
+    pub(super) fn output_flaw(&self, env: &Env) -> Option<OutputFlaw> {
+        output::first_flaw(&self.job, &output::read(&env.blocking_disk(), self.layout.directory))
+    }
+
+    /// Lets the script continue if it waits for this event.
+    pub(super) fn reach(&self, event: JobEvent, node: NodeId) {
+        let is_reached = |(moment, _): &mut (Moment, _)| match (moment.event, event) {
+            (_, JobEvent::Done) | (JobEvent::Map, JobEvent::Reduce) => true,
+            (awaited, _) => awaited == event && moment.worker.is_none_or(|it| it == node),
+        };
+        for (_, script) in lock(&self.awaited).extract_if(.., is_reached) {
+            _ = script.send(());
+        }
+    }
+
+    /// The coordinator has said that the job is done, or has exited.
+    pub(super) fn check_done(&self, env: &Env, when: &str) {
+        lock(&self.record).is_done = true;
+        self.reach(JobEvent::Done, COORDINATOR);
+        self.check_output(env, when);
+        let early_exit = lock(&self.record).early_exit.take();
+        if let Some(detail) = early_exit {
+            self.referee.violate(&EARLY_EXIT, detail);
+        }
+        let serial = {
+            let record = lock(&self.record);
+            match self.job.spec.expect {
+                Some(Expectation::ParallelMaps) if !has_overlap(&record.maps) => "map",
+                Some(Expectation::ParallelReduces) if !has_overlap(&record.reduces) => "reduce",
+                _ => return,
+            }
+        };
+        let detail = format!("no two workers have been in the {serial} function at the same time");
+        self.referee.violate(&PARALLEL_TASKS, detail);
+    }
+
+    fn check_output(&self, env: &Env, when: &str) {
+        let Some(flaw) = self.output_flaw(env) else { return };
+        let now = self.referee.now();
+        let (check, cause) = causes::of_flaw(&self.job, &lock(&self.record), &flaw, now);
+        self.referee.violate(check, format!("{when}, {}{cause}", flaw.text));
+    }
+
+    /// The task of one boot.
+    async fn supervise(self: Arc<Self>, env: Env, program: JobProgram) {
+        let is_worker = env.id() != COORDINATOR;
+        if is_worker {
+            let jitter = env.rng("start").duration_between(Duration::ZERO, START_JITTER);
+            env.sleep((Time::ZERO + START_DELAY).since(self.referee.now()) + jitter).await;
+        }
+        for earlier_starts in (0..).take_while(|_| !self.is_done()) {
+            let process = JobProcess::start(self.clone(), env.clone(), earlier_starts);
+            process.end(program(process.clone()).await);
+            if !is_worker {
+                break;
+            }
+            env.sleep(START_DELAY).await;
+        }
+    }
+
+    /// Returns false if the job has stalled.
+    async fn await_done(&self, env: &Env) -> bool {
+        let start = self.referee.now();
+        while !self.is_done() {
+            let last_progress = lock(&self.record).last_progress;
+            if self.referee.now() >= last_progress.max(start) + STALL {
+                let flaw = self.output_flaw(env);
+                let cause = causes::of_stall(&lock(&self.record), flaw.as_ref());
+                let detail = format!("the job has made no progress for {STALL:?}{cause}");
+                self.referee.violate(&JOB_FINISHES, detail);
+                return false;
+            }
+            env.sleep(POLL).await;
+        }
+        true
+    }
+
+    async fn await_exits(&self, env: &Env) {
+        let deadline = self.referee.now() + EXIT_TIME;
+        let running = || {
+            let record = lock(&self.record);
+            record.processes.iter().rfind(|it| it.end.is_none()).map(|it| it.node)
+        };
+        while running().is_some() && self.referee.now() < deadline {
+            env.sleep(POLL).await;
+        }
+        if let Some(node) = running()
+            && self.job.spec.expect == Some(Expectation::TimelyExits)
+        {
+            let detail = format!("{node} is still running {EXIT_TIME:?} after the job was done");
+            self.referee.violate(&WORKER_EXITS, detail);
+        }
+    }
+}
+
+impl BlackBoxRun for JobRun {
+    fn boot(self: Arc<Self>, env: Env) -> Result<Option<LeaderProbe>, String> {
+        env.use_disk_of(COORDINATOR);
+        let program = self.programs.clone().boot(&env);
+        env.spawn(self.supervise(env.clone(), program));
+        Ok(None)
+    }
+
+    fn client(self: Arc<Self>, env: Env, _: u32, _: Vec<NodeId>) -> Box<dyn BlackBoxClient> {
+        Box::new(ScriptClient { run: self, env })
+    }
+
+    fn verify(self: Arc<Self>, env: Env, _: u32) -> BoxFuture<'static, ()> {
+        env.use_disk_of(COORDINATOR);
+        Box::pin(async move {
+            if self.await_done(&env).await {
+                self.await_exits(&env).await;
+                self.check_output(&env, "after the job was done");
+            }
+        })
+    }
+}
+
+/// Executes the operations of the script.
+struct ScriptClient {
+    run: Arc<JobRun>,
+    env: Env,
+}
+
+impl BlackBoxClient for ScriptClient {
+    fn execute<'a>(&'a mut self, op: &'a Value) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            if let JobOp::Await(moment) = parse(op)
+                && !self.run.is_done()
+            {
+                let (sender, reached) = oneshot::channel();
+                lock(&self.run.awaited).push((moment, sender));
+                future::select(reached, pin!(self.env.sleep(LONGEST_AWAIT))).await;
+            }
+        })
+    }
+}
+
+/// Adds the crashes and pauses of workers to the record.
+struct FaultWatcher(Arc<Mutex<JobRecord>>);
+
+impl RunChecker for FaultWatcher {
+    fn checks(&self) -> Vec<&'static CheckInfo> {
+        Vec::new()
+    }
+
+    fn observe(&mut self, now: Time, seen: &Observed<'_>, _: &View<'_>, _: &mut CheckFailures) {
+        let (Observed::Crashed { node, .. } | Observed::Paused { node }) = seen else { return };
+        let record = &mut *lock(&self.0);
+        record.has_faults = true;
+        match (record.running_on(*node), seen) {
+            (Some(process), Observed::Paused { .. }) => process.has_paused = true,
+            (Some(process), _) => process.end = Some((now, Ending::Crash)),
+            (None, _) => {}
+        }
+    }
+}

@@ -1,0 +1,52 @@
+//! The story of a MapReduce job: the files, inputs and keys that a violation names, and the workers
+//! that were interrupted.
+
+use crate::{EventKind, FailedCheck, Timeline, TimelineEvent};
+
+/// The checks that judge the whole job. The others are about the last steps of one worker.
+const OF_JOBS: [&str; 4] = ["job-output", "job-finishes", "needless-repeat", "parallel-tasks"];
+
+/// Lists of candidates, as for any story. `None` if the violation is not one of a job.
+pub(super) fn threads(timeline: &Timeline, violation: &FailedCheck) -> Option<Vec<Vec<usize>>> {
+    OF_JOBS.contains(&&*violation.check).then_some(())?;
+    let events = &timeline.events[..violation.event];
+    let latest = |count, is: &dyn Fn(&TimelineEvent) -> bool| -> Vec<usize> {
+        (0..events.len()).rev().filter(|at| is(&events[*at])).take(count).collect()
+    };
+    let steps = |count, words: &str| {
+        latest(count, &|it| it.kind == EventKind::Step && it.text.contains(words))
+    };
+    let mut threads = Vec::from_iter(subjects(&violation.detail).iter().map(|it| steps(3, it)));
+    let resumptions = latest(2, &|it| it.text == "RESUMED");
+    // The first answer after a pause follows the late report.
+    let answer_after = |start: &usize| {
+        (*start..events.len()).find(|at| {
+            let event = &events[*at];
+            let is_answer = event.kind == EventKind::Receive && event.text.contains(" reply, ");
+            event.lane == events[*start].lane && (is_answer || event.text.starts_with("calls "))
+        })
+    };
+    threads.push(resumptions.iter().filter_map(answer_after).collect());
+    threads.push(latest(4, &|it| it.kind == EventKind::Fault));
+    threads.push(resumptions);
+    threads.push(steps(1, "` again"));
+    threads.push(match &*violation.check {
+        "parallel-tasks" => steps(4, "begins to "),
+        "job-finishes" => {
+            [steps(1, "calls "), latest(1, &|it| it.text.contains(" reply, "))].concat()
+        }
+        _ => steps(1, "the job is done"),
+    });
+    Some(threads)
+}
+
+/// The names between backticks and the first key, each as an event would quote it.
+fn subjects(detail: &str) -> Vec<String> {
+    let mut names =
+        Vec::from_iter(detail.split('`').skip(1).step_by(2).map(|it| format!("`{it}`")));
+    names.dedup();
+    names.truncate(3);
+    let key = detail.split('"').nth(1).and_then(|line| line.split(' ').next());
+    names.extend(key.map(|key| format!("reduce \"{key}\"")));
+    names
+}
