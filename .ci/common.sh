@@ -31,7 +31,7 @@ build_program() {
 # Each of these takes half a minute or more, so they run each night instead of before a merge.
 slow_tests() {
   echo each_mistake_is_found_replayed_and_shrunk
-  echo each_mistake_of_lab_1_is_found_with_the_default_seeds
+  echo the_solution_of_lab_1_passes_and_each_mistake_is_found_with_the_default_seeds
   echo the_solution_passes_each_scenario
   echo both_correct_designs_pass_each_scenario
   echo a_plan_cannot_move_a_shard_without_the_controller

@@ -23,7 +23,7 @@ pub fn add_option(program: Command) -> Command {
         let option = (Arg::new("go").long("go").value_name("DIR").help_heading(None))
             .value_parser(value_parser!(PathBuf))
             .conflicts_with_all(has_bin.then_some("bin"))
-            .help("Test this checkout of the MIT 6.5840 Go labs (labs 2 to 5)");
+            .help("Test this checkout of the MIT 6.5840 Go labs");
         if command.get_name() != "run" {
             return command.arg(option);
         }

@@ -179,7 +179,10 @@ impl SystemUnderTest for GoSystem {
 
     fn excuse(&self, scenario: &str, violation: &Violation) -> Option<&'static str> {
         let is_excused = match &self.tests {
-            LabTests::Job(job) => job.is_excused(scenario, violation),
+            LabTests::Job(job) => {
+                let why = "the tests of your course don't check this";
+                return job.is_excused(scenario, violation).then_some(why);
+            }
             LabTests::Raft => raft::plans::is_excused(self.part.checkout, scenario, violation),
             LabTests::Services(services) => services.is_excused(scenario, violation),
         };

@@ -199,8 +199,9 @@ fn every_regression_plan_has_a_proof() {
 }
 
 fn scenarios() -> Vec<(Arc<Suite>, Scenario)> {
-    let suites =
-        shardlab::internal::suites_with_operators().into_iter().chain(course::reference_suites());
+    let suites = shardlab::internal::suites_with_operators()
+        .into_iter()
+        .chain(course::all_reference_suites());
     let of = |suite: Arc<Suite>| {
         suite.scenarios.clone().into_iter().map(move |scenario| (suite.clone(), scenario))
     };

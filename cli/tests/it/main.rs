@@ -14,6 +14,7 @@ mod determinism;
 mod forks;
 mod go_deployments;
 mod go_labs;
+mod go_mapreduce;
 mod go_servers;
 mod installation;
 mod planted_store;

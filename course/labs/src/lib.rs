@@ -84,7 +84,7 @@ pub fn encode<T: serde::Serialize + ?Sized>(value: &T) -> Bytes {
 pub fn decode<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> T {
     match labgob::decode(bytes) {
         Ok(value) => value,
-        Err(why) => panic!("these bytes are no `{}`: {why}", std::any::type_name::<T>()),
+        Err(why) => panic!("cannot decode these bytes as `{}`: {why}", std::any::type_name::<T>()),
     }
 }
 

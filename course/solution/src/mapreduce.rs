@@ -284,7 +284,13 @@ impl JobWorker {
             return self.files.write(name, contents).await;
         }
         let temporary = format!("tmp-{:08x}", self.env.random() as u32);
+        //~ bug
+        let temporary = if self.env.bug("one-temporary-name") { "tmp".into() } else { temporary };
         self.files.write(&temporary, contents).await;
+        //~ bug
+        if self.env.bug("never-renames-output") && name.starts_with("mr-out") {
+            return;
+        }
         self.files.rename(&temporary, name).await;
     }
     //~ end

@@ -199,6 +199,8 @@ fn confirm(suite: &Suite, checks: &[&str], written: &ShrunkFile<'_>) -> Result<u
     if let Some(advice) = written.early_end {
         show("The search stopped early, so the plan may not be minimal.\n");
         show(format_args!("{advice}\n\n"));
+    } else if before == after {
+        show("The search found nothing that it could remove from this plan.\n\n");
     }
     let job = Job::of(&spec.plan);
     let again = RunCommands::new(&program(), &name.to_string());

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"hash/fnv"
+	"log"
 	"net/rpc"
 	"os"
 	"sort"
@@ -104,7 +105,8 @@ func readPairs(name string) (pairs []KeyValue) {
 	return pairs
 }
 
-// store lets other workers see either the whole file or none of it.
+// store lets other workers see either the whole file or none of it. As in many solutions, the name
+// of the temporary file is that of the result, followed by random digits.
 func store(name, kind string, write func(*os.File)) {
 	var file *os.File
 	var err error
@@ -113,13 +115,17 @@ func store(name, kind string, write func(*os.File)) {
 		file, err = os.Create(name)
 	case bug("appends-" + kind):
 		file, err = os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
+	case bug("one-temporary-name-for-" + kind):
+		file, err = os.Create("tmp")
 	default:
-		file, err = os.CreateTemp(".", "tmp-")
+		file, err = os.CreateTemp(".", name)
 	}
 	must(err)
 	write(file)
 	must(file.Close())
-	if file.Name() != name {
-		must(os.Rename(file.Name(), name))
+	if file.Name() != name && !bug("never-renames-"+kind) {
+		if err := os.Rename(file.Name(), name); err != nil {
+			log.Print(err)
+		}
 	}
 }

@@ -19,8 +19,8 @@ pub(crate) const ADVICE: &[Advice] = &[
         &["panic"],
         "",
         "1",
-        "The first line of the stack in your own files is where it panics. A worker can report a \
-         task long after its timeout, even when another phase has begun.",
+        "Start at the first line of the stack in your own files, or at the last line of the log. A \
+         worker can report a task long after its timeout, even when another phase has begun.",
     ),
     (
         &["data-race"],

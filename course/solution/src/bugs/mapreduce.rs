@@ -94,6 +94,20 @@ pub const BUGS: &[PlantedBug] = &[
         scenario: "1-crash-between-files",
         check: "job-output",
     },
+    PlantedBug {
+        name: "never-renames-output",
+        part: "1",
+        about: "A reduce task leaves its output in the temporary file.",
+        scenario: "1-word-count",
+        check: "job-output",
+    },
+    PlantedBug {
+        name: "one-temporary-name",
+        part: "1",
+        about: "All workers use the same name for their temporary files.",
+        scenario: "1-word-count",
+        check: "panic",
+    },
 ];
 
 /// With these bugs, a reduce task takes a missing file for an empty one, as many solutions do.

@@ -7,9 +7,10 @@ pub const LESSONS: &[Lesson] = &[
         "panic",
         "1"..="1",
         "Look at the line given in the message, then at this node's last events. If a file is \
-         missing, a reduce task may have begun before all map tasks had finished. If a file cannot \
-         be decoded, another worker may not have finished writing it: write to a temporary file, \
-         and rename it. A call returns `None` once the coordinator has exited.",
+         missing, check that its name is right, that its `write` and `rename` have an `.await`, and \
+         that no reduce task begins before all map tasks have finished. If a file cannot be \
+         decoded, two workers probably used it at once: write to a temporary file with a unique \
+         name, and rename it. A call returns `None` once the coordinator has exited.",
     )
     .property("Your code does not panic")
     .source("the assertions of your code, and of the types that it uses"),

@@ -1,11 +1,12 @@
 //! Finds in the record why the output is wrong, or why the job has stopped.
 
 use super::checks::{
-    APPENDED, DONE_TOO_EARLY, INPUT_REMOVED, JOB_OUTPUT, REDUCE_TOO_EARLY, WRITTEN_IN_PLACE,
+    APPENDED, DONE_TOO_EARLY, INPUT_REMOVED, JOB_OUTPUT, REDUCE_TOO_EARLY, SHARED_TEMPORARY,
+    WRITTEN_IN_PLACE,
 };
 use super::job::Job;
 use super::output::{OutputFlaw, quoted};
-use super::record::{Ending, FileEvent, FunctionCall, JobRecord, seconds};
+use super::record::{Ending, FileEvent, FunctionCall, JobRecord, ProcessId, seconds};
 use labrpc::Time;
 use shardlab_labs::mapreduce::FileAction;
 use sim::oracle::CheckInfo;
@@ -19,15 +20,18 @@ pub(super) fn of_flaw(job: &Job, record: &JobRecord, flaw: &OutputFlaw, now: Tim
     let calls = Vec::from_iter(record.reduces.iter().filter(|it| it.subject == *key));
     let stored = flaw.file.as_ref().and_then(|it| record.last_change(it, Time::NEVER));
     // The call whose result is in the file.
-    let is_source = |call: &&&FunctionCall| stored.is_none_or(|it| it.process == call.process);
+    let is_source = |call: &&&FunctionCall| stored.is_none_or(|it| it.author == call.process);
     let wrong = calls.iter().rfind(is_source).filter(|it| it.values != job.values[key]).copied();
     let facts = KeyHistory { job, record, now, key, calls, stored, wrong };
     (facts.removed_input())
         .or_else(|| facts.early_reduce())
+        .or_else(|| facts.shared_temporary())
         .or_else(|| facts.spoiled_input())
         .or_else(|| facts.wrong_values())
         .or_else(|| facts.spoiled(facts.stored?, "it"))
-        .or_else(|| facts.unfinished_reduce())
+        // Without the file, the record does not show which changes belong to the key.
+        .or_else(|| flaw.file.as_ref().and_then(|_| facts.unfinished_reduce()))
+        .or_else(|| facts.skipped_key())
         .unwrap_or((&JOB_OUTPUT, String::new()))
 }
 
@@ -49,15 +53,15 @@ impl KeyHistory<'_> {
     /// One attempt at the task has removed a file that the last attempt needed.
     fn removed_input(&self) -> Option<Cause> {
         let stored = self.stored?;
-        let has_reduced = self.calls.iter().any(|it| it.process == stored.process);
+        let has_reduced = self.calls.iter().any(|it| it.process == stored.author);
         if has_reduced && self.wrong.is_none() {
             return None;
         }
         let reads = self.calls.iter().flat_map(|it| self.record.reads_before(it));
         let mut changes = reads.filter_map(|it| self.record.last_change(&it.name, stored.at));
         let removal =
-            changes.find(|it| it.action == FileAction::Remove && it.process != stored.process)?;
-        let reducer = self.record.node(stored.process);
+            changes.find(|it| it.action == FileAction::Remove && it.process != stored.author)?;
+        let reducer = self.record.node(stored.author);
         let text = format!("; {reducer} has run the reduce task without `{}`", removal.name);
         Some((&INPUT_REMOVED, text + &self.line_about(removal)))
     }
@@ -69,17 +73,26 @@ impl KeyHistory<'_> {
                 let first_read = self.record.reads_before(call).last().map(|it| it.at);
                 (call.process, first_read.unwrap_or(call.start))
             }
-            (None, Some(stored)) if self.calls.is_empty() => (stored.process, stored.at),
+            (None, Some(stored)) if self.calls.is_empty() => (stored.author, stored.at),
             _ => return None,
         };
-        let is_stored = |input: &str| {
-            let mut calls = self.record.maps.iter().filter(|it| it.subject == input);
-            calls.any(|it| self.record.has_stored(it, at))
+        let is_missing = |(input, text): &&(String, String)| {
+            let mut calls = self.record.maps.iter().filter(|it| it.subject == *input);
+            self.job.map(input, text).iter().any(|it| it.key == self.key)
+                && calls.all(|it| self.record.is_unfinished_at(it, at))
         };
-        let (input, _) = self.job.inputs.iter().find(|it| !is_stored(&it.0))?;
+        let (input, _) = self.job.inputs.iter().find(is_missing)?;
         let reducer = self.record.node(process);
-        let text = format!("; {reducer} began to reduce before the map of `{input}` was stored");
+        let text = format!("; {reducer} began to reduce before the map of `{input}` had finished");
         Some((&REDUCE_TOO_EARLY, text))
+    }
+
+    fn shared_temporary(&self) -> Option<Cause> {
+        let events = self.record.collision()?;
+        let lines = events.map(|it| self.line_about(it)).concat();
+        let text =
+            format!("; two workers have used the temporary file `{}` at once", events[0].name);
+        Some((&SHARED_TEMPORARY, text + &lines))
     }
 
     fn spoiled_input(&self) -> Option<Cause> {
@@ -108,7 +121,7 @@ impl KeyHistory<'_> {
             _ => return None,
         };
         let lines = self.line_about(change) + &self.line_about(earlier);
-        Some((check, format!("; {file} was {verb} by two workers{lines}")))
+        Some((check, format!("; {file} was {verb} by two worker processes{lines}")))
     }
 
     fn wrong_values(&self) -> Option<Cause> {
@@ -126,27 +139,46 @@ impl KeyHistory<'_> {
     }
 
     fn unfinished_reduce(&self) -> Option<Cause> {
-        let last_reducer = self.calls.last().map(|it| it.process);
         let process = match self.stored {
-            Some(stored) if stored.action == FileAction::Rename => return self.skipped_key(),
-            Some(stored) => stored.process,
-            None => match last_reducer {
-                Some(process) => process,
-                None => return self.skipped_key(),
-            },
+            Some(stored) if stored.action == FileAction::Rename => return None,
+            Some(stored) => stored.author,
+            None => self.calls.last()?.process,
         };
         let node = self.record.node(process);
-        let is_at_work = self.record.computing(self.now).any(|it| it == process);
         let text = match self.record.crash_time(process) {
             Some(at) if self.stored.is_none_or(|it| self.record.is_cut_short(it)) => {
                 format!("; {node} began that reduce task, and crashed at {}", seconds(at))
             }
-            None if self.stored.is_none() || is_at_work => {
+            None if self.record.is_at_work(process, self.now) && !self.has_moved_on(process) => {
                 format!("; {node} has not finished that reduce task")
             }
-            _ => return self.skipped_key(),
+            None if self.stored.is_none() => return Some(self.unstored_result(process)),
+            _ => return None,
         };
         Some((&DONE_TOO_EARLY, text))
+    }
+
+    /// Whether the process has renamed a file or begun another task since it has reduced the key.
+    fn has_moved_on(&self, process: ProcessId) -> bool {
+        let Some(call) = self.calls.iter().rfind(|it| it.process == process) else { return false };
+        let mut later = self.record.file_events.iter().filter(|it| it.at > call.start);
+        later.any(|it| {
+            it.process == process && matches!(it.action, FileAction::Rename | FileAction::Read)
+        })
+    }
+
+    fn unstored_result(&self, process: ProcessId) -> Cause {
+        let node = self.record.node(process);
+        let start = self.calls.last().map_or(Time::ZERO, |it| it.start);
+        let own = self.record.file_events.iter().filter(|it| it.process == process);
+        let (before, after): (Vec<_>, Vec<_>) = own.partition(|it| it.at <= start);
+        let is_of_task = |it: &&&FileEvent| it.action != FileAction::Read;
+        let change =
+            after.iter().take_while(is_of_task).last().or(before.last().filter(is_of_task));
+        let mut text =
+            format!("; {node} has reduced that key, but has not stored the result there");
+        text.extend(change.map(|it| self.line_about(it)));
+        (&JOB_OUTPUT, text)
     }
 
     fn skipped_key(&self) -> Option<Cause> {
@@ -197,7 +229,7 @@ pub(super) fn of_stall(record: &JobRecord, flaw: Option<&OutputFlaw>) -> String 
 }
 
 /// The last task of a process that has crashed, if no other has begun it since.
-fn abandoned_by(record: &JobRecord, process: usize) -> Option<String> {
+fn abandoned_by(record: &JobRecord, process: ProcessId) -> Option<String> {
     let crash = seconds(record.crash_time(process)?);
     let is_map = record.reduces.iter().all(|it| it.process != process);
     let calls = if is_map { &record.maps } else { &record.reduces };

@@ -38,6 +38,11 @@ pub(super) const WRITTEN_IN_PLACE: CheckInfo = wrong_output(
      when it is complete.",
 );
 
+pub(super) const SHARED_TEMPORARY: CheckInfo = wrong_output(
+    "Each attempt at a task needs a temporary file of its own, or two workers overwrite and rename \
+     each other's contents. Put a random number into the name.",
+);
+
 pub(super) const APPENDED: CheckInfo = wrong_output(
     "A task can run more than once, so it must replace the results of an earlier attempt instead \
      of adding to them. Write to a temporary file with a unique name, and rename it when it is \

@@ -3,7 +3,7 @@
 use labrpc::Rng;
 use labrpc::sim::DurationRange;
 use serde::{Deserialize, Serialize};
-use shardlab_labs::mapreduce::KeyValue;
+use shardlab_labs::mapreduce::{KeyValue, partition};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Each input file has one of these names. None of them is a prefix of another.
@@ -11,9 +11,10 @@ pub(super) const TITLES: [&str; 13] = [
     "amber", "birch", "cedar", "delta", "ember", "fjord", "grove", "heath", "inlet", "jade",
     "knoll", "lake", "marsh",
 ];
-/// Some words differ only in case, and some are prefixes of others.
-const WORDS: &str = "A a an and ant bear bee café cat crow deer dog eel elk fox frog goat hare hen \
-    lark mole moth newt owl seal The the then toad wolf";
+/// Some words differ only in case, and some are prefixes of others. Of ten reduce tasks, number 8
+/// gets no word. The faults aim at the first ones, where an empty output would hide a mistake.
+const WORDS: &str = "A a and ant bear bee café cat cod deer dog duck eel elk fox frog hare hen lark \
+    mole moth newt owl raven seal The the then toad wolf";
 const WORDS_PER_INPUT: usize = 24;
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -60,6 +61,15 @@ pub(super) struct Job {
     pub(super) inputs: Vec<(String, String)>,
     /// The sorted values of each key.
     pub(super) values: BTreeMap<String, Vec<String>>,
+}
+
+impl JobSpec {
+    /// The most keys that one reduce task can get.
+    pub(super) fn keys_per_task(&self) -> u32 {
+        let tasks = Vec::from_iter(WORDS.split(' ').map(|it| partition(it, self.reduce_tasks)));
+        let keys_of = |task: &usize| tasks.iter().filter(|it| *it == task).count() as u32;
+        tasks.iter().map(keys_of).max().unwrap_or(0)
+    }
 }
 
 impl Job {

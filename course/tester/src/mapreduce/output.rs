@@ -6,6 +6,8 @@ use shardlab_labs::mapreduce::partition;
 use std::collections::BTreeMap;
 
 const PREFIX: &str = "mr-out";
+/// Some solutions number their tasks across both phases. A larger number is a random suffix.
+const NUMBERS: u32 = 1_000;
 const SHOWN_CHARS: usize = 60;
 
 /// The first difference from the correct output.
@@ -15,6 +17,8 @@ pub(super) struct OutputFlaw {
     pub(super) key: Option<String>,
     /// The file that has the wrong line, or that should have the missing one.
     pub(super) file: Option<String>,
+    /// False if a line is only missing.
+    pub(super) is_wrong_line: bool,
 }
 
 /// The text of each output file. A crash can leave a temporary file whose name also begins with
@@ -24,7 +28,9 @@ pub(super) fn read(disk: &BlockingDisk, directory: &str) -> BTreeMap<String, Str
     let mut names = Vec::from_iter(all.iter().filter_map(|it| it.strip_prefix(directory)));
     names.retain(|name| name.starts_with(PREFIX) && !name.contains('/'));
     let is_usual = |name: &&str| {
-        name[PREFIX.len()..].strip_prefix('-').is_some_and(|it| it.parse::<u32>().is_ok())
+        name[PREFIX.len()..]
+            .strip_prefix('-')
+            .is_some_and(|it| it.parse().is_ok_and(|n: u32| n < NUMBERS))
     };
     if names.iter().any(is_usual) {
         names.retain(is_usual);
@@ -55,7 +61,7 @@ pub(super) fn first_flaw(job: &Job, files: &BTreeMap<String, String>) -> Option<
         let (file, line) = *surplus.first()?;
         let key = job.values.keys().find(|it| *it == key_of(line)).cloned();
         let text = format!("`{file}` has the extra line {}", quoted(line));
-        return Some(OutputFlaw { text, key, file: Some(file.into()) });
+        return Some(OutputFlaw { text, key, file: Some(file.into()), is_wrong_line: true });
     };
     let correct = quoted(line);
     let usual_home = Some(home(key)).filter(|_| has_usual_homes);
@@ -70,7 +76,7 @@ pub(super) fn first_flaw(job: &Job, files: &BTreeMap<String, String>) -> Option<
         (None, None) => format!("no output file has {correct}"),
     };
     let file = wrong.map(|it| it.0.to_owned()).or(usual_home);
-    Some(OutputFlaw { text, key: Some((*key).into()), file })
+    Some(OutputFlaw { text, key: Some((*key).into()), file, is_wrong_line: wrong.is_some() })
 }
 
 fn key_of(line: &str) -> &str {

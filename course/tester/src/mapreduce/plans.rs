@@ -1,7 +1,7 @@
 //! The operations in a plan of lab 1, and which plans are fair.
 
 use super::COORDINATOR;
-use super::job::{JobSpec, TITLES};
+use super::job::{Expectation, JobSpec, TITLES};
 use crate::workload::ops_of;
 use labrpc::NodeId;
 use labrpc::sim::{DiskConditions, DurationRange, NetConditions};
@@ -11,7 +11,12 @@ use std::time::Duration;
 
 const MAX_REDUCE_TASKS: usize = 100;
 /// A task must end well before the coordinator gives it to another worker.
-const LONGEST_TASK: Duration = Duration::from_secs(5);
+const LONGEST_TASK: Duration = Duration::from_secs(6);
+/// Of a message, and of a file operation. The book promises this.
+pub(super) const LONGEST_LATENCY: Duration = Duration::from_millis(10);
+/// With fewer or shorter tasks, one worker could do them all while the other waits.
+const PARALLEL_TASKS: usize = 8;
+const PARALLEL_CALL: Duration = Duration::from_millis(500);
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -77,6 +82,11 @@ pub fn check_plan(plan: &Plan) -> Result<(), String> {
     {
         return Err("lab 1 has no triggers, and no faults of the network, disks or clocks".into());
     }
+    if plan.net.delay.max.0.max(sync.max.0) > LONGEST_LATENCY {
+        return Err(format!(
+            "in lab 1, `net.delay` and `disk.sync` are at most {LONGEST_LATENCY:?}"
+        ));
+    }
     if !plan.final_phase.serve {
         return Err("lab 1 checks the output in the final phase, so `serve` must be true".into());
     }
@@ -100,10 +110,24 @@ fn check_job(job: &JobSpec) -> Result<(), String> {
         let tasks = job.reduce_tasks;
         return Err(format!("`reduce-tasks` is {tasks}; must be 1 to {MAX_REDUCE_TASKS}"));
     }
-    let is_valid = |it: DurationRange| it.min.0 <= it.max.0 && it.max.0 <= LONGEST_TASK;
-    match is_valid(job.map_time) && is_valid(job.reduce_time) {
+    for (name, time, calls) in
+        [("map-time", job.map_time, 1), ("reduce-time", job.reduce_time, job.keys_per_task())]
+    {
+        let longest = LONGEST_TASK / calls;
+        if time.min.0 > time.max.0 || time.max.0 > longest {
+            return Err(format!("`{name}` must be a range up to {longest:.1?}"));
+        }
+    }
+    let (tasks, time) = match job.expect {
+        Some(Expectation::ParallelMaps) => (job.inputs, job.map_time),
+        Some(Expectation::ParallelReduces) => (job.reduce_tasks, job.reduce_time),
+        _ => return Ok(()),
+    };
+    match tasks >= PARALLEL_TASKS && time.min.0 >= PARALLEL_CALL {
         true => Ok(()),
-        false => Err(format!("`map-time` and `reduce-time` must be ranges up to {LONGEST_TASK:?}")),
+        false => Err(format!(
+            "a test of parallelism needs {PARALLEL_TASKS} tasks, with calls of {PARALLEL_CALL:?}"
+        )),
     }
 }
 

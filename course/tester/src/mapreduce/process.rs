@@ -46,7 +46,7 @@ impl JobProcess {
         let durations = Mutex::new(env.rng(&format!("tasks of start {earlier_starts}")));
         let id = {
             let processes = &mut lock(&run.record).processes;
-            processes.push(ProcessRecord { node: env.id(), has_paused: false, end: None });
+            processes.push(ProcessRecord { node: env.id(), last_pause: None, end: None });
             processes.len() - 1
         };
         Arc::new(JobProcess { env, earlier_starts, run, id, code, durations })
@@ -80,7 +80,7 @@ impl JobProcess {
         let now = run.referee.now();
         let (is_done, has_paused) = {
             let record = lock(&run.record);
-            (record.is_done, record.processes[self.id].has_paused)
+            (record.is_done, record.processes[self.id].last_pause.is_some())
         };
         let is_coordinator = self.env.id() == COORDINATOR;
         let (is_clean, detail) = match end {
@@ -95,11 +95,13 @@ impl JobProcess {
         };
         let first_line = detail.lines().next().unwrap_or_default();
         lock(&run.record).processes[self.id].end = Some((now, Ending::Exit(first_line.into())));
-        self.show(if is_clean { "exits".into() } else { format!("exits: {first_line}") }, None);
+        let deed = first_line.split_once(' ').filter(|_| !is_clean).map(|(_node, deed)| deed);
+        self.show(deed.unwrap_or("exits").into(), None);
+        let has_stored_all = || run.output_flaw(&self.env).is_none_or(|it| it.is_wrong_line);
         match (is_done, is_coordinator) {
             (true, _) => {}
             // Some coordinators close their listener after the job, and exit with its error.
-            (false, true) if is_clean || run.output_flaw(&self.env).is_none() => {
+            (false, true) if is_clean || has_stored_all() => {
                 run.check_done(&self.env, "when the coordinator exits");
             }
             (false, true) => run.referee.violate(runner_check("panic"), detail),
@@ -118,8 +120,8 @@ impl JobProcess {
         let node = self.env.id();
         let mut text = format!("{node} exits at {}, while {}", seconds(now), flaw.text);
         text.extend((!is_clean).then(|| format!("\n  {detail}")));
-        // If nobody is at work, the output may be final but wrong, which is another mistake.
-        if !is_clean || lock(&run.record).computing(now).next().is_some() {
+        // The output may be final but wrong, which is another mistake.
+        if !is_clean || !flaw.is_wrong_line && lock(&run.record).is_computing(now) {
             run.referee.violate(&EARLY_EXIT, text);
         } else {
             lock(&run.record).early_exit.get_or_insert(text);
@@ -205,19 +207,21 @@ impl WorkerHost for JobProcess {
             (_, false) => format!("fails to open `{name}`"),
         };
         self.show(text, line);
-        let event = FileEvent {
-            process: self.id,
-            at: self.run.referee.now(),
-            action,
-            name: name.into(),
-            has_succeeded,
-            line: line.map(String::from),
-        };
+        let at = self.run.referee.now();
         let is_fetch = {
             let record = &mut *lock(&self.run.record);
             let is_fetch = action == FileAction::Read
-                && record.last_change(name, event.at).is_some_and(|it| it.process != self.id);
-            record.file_events.push(event);
+                && record.last_change(name, at).is_some_and(|it| it.author != self.id);
+            record.file_events.push(FileEvent {
+                process: self.id,
+                author: record.last_change(old_name, at).map_or(self.id, |it| it.author),
+                at,
+                action,
+                name: name.into(),
+                old_name: used.old_name.map(String::from),
+                has_succeeded,
+                line: line.map(String::from),
+            });
             is_fetch
         };
         if is_fetch {

@@ -1,7 +1,9 @@
 //! What the processes of a run have done so far.
 
+use super::plans::LONGEST_LATENCY;
 use labrpc::{NodeId, Time};
 use shardlab_labs::mapreduce::FileAction;
+use std::collections::BTreeMap;
 
 /// An index into [`JobRecord::processes`].
 pub(super) type ProcessId = usize;
@@ -23,7 +25,8 @@ pub(super) struct JobRecord {
 
 pub(super) struct ProcessRecord {
     pub(super) node: NodeId,
-    pub(super) has_paused: bool,
+    /// When its last pause began, and whether it has ended.
+    pub(super) last_pause: Option<(Time, bool)>,
     pub(super) end: Option<(Time, Ending)>,
 }
 
@@ -47,9 +50,13 @@ pub(super) struct FunctionCall {
 
 pub(super) struct FileEvent {
     pub(super) process: ProcessId,
+    /// The process that has written the contents. Another one may rename the file.
+    pub(super) author: ProcessId,
     pub(super) at: Time,
     pub(super) action: FileAction,
     pub(super) name: String,
+    /// That of a rename.
+    pub(super) old_name: Option<String>,
     pub(super) has_succeeded: bool,
     pub(super) line: Option<String>,
 }
@@ -81,10 +88,10 @@ impl JobRecord {
         }
     }
 
-    /// The running processes that are in a call of the map or the reduce function.
-    pub(super) fn computing(&self, now: Time) -> impl Iterator<Item = ProcessId> {
-        let open = self.maps.iter().chain(&self.reduces).filter(move |it| it.end > now);
-        open.map(|it| it.process).filter(|it| self.processes[*it].end.is_none())
+    /// Whether a running process is in a call of the map or the reduce function.
+    pub(super) fn is_computing(&self, now: Time) -> bool {
+        let mut calls = self.maps.iter().chain(&self.reduces);
+        calls.any(|it| it.end > now && self.processes[it.process].end.is_none())
     }
 
     /// Whether a process has crashed before it could do anything else with a file.
@@ -93,15 +100,50 @@ impl JobRecord {
         self.crash_time(event.process).is_some() && last.is_some_and(|it| it.at == event.at)
     }
 
-    /// Whether the process has changed a file after this call, and no later than `until`.
-    pub(super) fn has_stored(&self, call: &FunctionCall, until: Time) -> bool {
-        let mut later = self.file_events.iter().filter(|it| (call.end..=until).contains(&it.at));
-        later.any(|it| it.process == call.process && it.changes_file())
+    /// Whether the record proves that the task of this call of the map function had not finished.
+    pub(super) fn is_unfinished_at(&self, call: &FunctionCall, at: Time) -> bool {
+        let own = self.file_events.iter().filter(|it| it.process == call.process);
+        // The next task begins with a read.
+        let mut storing =
+            own.filter(|it| it.at > call.start).take_while(|it| it.action != FileAction::Read);
+        let is_frozen = matches!(self.processes[call.process].last_pause, Some((start, false)) if start < call.end);
+        call.end > at
+            || is_frozen
+            || self.crash_time(call.process).is_some_and(|crash| crash < call.end)
+            || storing.any(|it| it.at > at)
+    }
+
+    /// Whether a process is paused, computes, or has only just used a file.
+    pub(super) fn is_at_work(&self, process: ProcessId, now: Time) -> bool {
+        let ProcessRecord { last_pause, end, .. } = &self.processes[process];
+        let calls = self.reduces.iter().filter(|it| it.process == process).map(|it| it.end);
+        let events = self.file_events.iter().filter(|it| it.process == process).map(|it| it.at);
+        let is_active = calls.chain(events).any(|at| at + 3 * LONGEST_LATENCY >= now);
+        end.is_none() && (is_active || matches!(last_pause, Some((_, false))))
     }
 
     /// The last change of a file, no later than `until`.
     pub(super) fn last_change(&self, name: &str, until: Time) -> Option<&FileEvent> {
         self.file_events.iter().rfind(|it| it.name == name && it.at <= until && it.changes_file())
+    }
+
+    /// Two processes that have opened one temporary file before either has renamed it.
+    pub(super) fn collision(&self) -> Option<[&FileEvent; 2]> {
+        let mut open = BTreeMap::<&str, Vec<&FileEvent>>::new();
+        for event in self.file_events.iter().filter(|it| it.changes_file()) {
+            let Some(old_name) = &event.old_name else {
+                open.entry(&event.name).or_default().push(event);
+                continue;
+            };
+            if let [.., earlier, later] = open.remove(&**old_name).unwrap_or_default()[..]
+                && earlier.process != later.process
+                && [earlier.action, later.action] == [FileAction::Write; 2]
+                && self.crash_time(earlier.process).is_none_or(|at| at > later.at)
+            {
+                return Some([later, earlier]);
+            }
+        }
+        None
     }
 
     /// The reads that have preceded a call of the reduce function, back to the first of its task.

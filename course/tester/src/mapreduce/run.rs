@@ -235,13 +235,15 @@ impl RunChecker for FaultWatcher {
     }
 
     fn observe(&mut self, now: Time, seen: &Observed<'_>, _: &View<'_>, _: &mut CheckFailures) {
-        let (Observed::Crashed { node, .. } | Observed::Paused { node }) = seen else { return };
+        use Observed::{Crashed, Paused, Resumed};
+        let (Crashed { node, .. } | Paused { node } | Resumed { node }) = seen else { return };
         let record = &mut *lock(&self.0);
         record.has_faults = true;
-        match (record.running_on(*node), seen) {
-            (Some(process), Observed::Paused { .. }) => process.has_paused = true,
-            (Some(process), _) => process.end = Some((now, Ending::Crash)),
-            (None, _) => {}
+        let Some(process) = record.running_on(*node) else { return };
+        match seen {
+            Paused { .. } => process.last_pause = Some((now, false)),
+            Resumed { .. } => process.last_pause.iter_mut().for_each(|it| it.1 = true),
+            _ => process.end = Some((now, Ending::Crash)),
         }
     }
 }

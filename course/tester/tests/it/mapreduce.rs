@@ -1,6 +1,6 @@
 //! What the tests of lab 1 say about a mistake, and which plans they accept.
 
-use labrpc::sim::{Effect, NetConditions};
+use labrpc::sim::{DurationRange, Effect, NetConditions};
 use serde_json::json;
 use sim::plan::{Action, KvOp, Plan, Step};
 use sim::runner::Record;
@@ -37,7 +37,12 @@ fn a_report_names_the_cause_of_each_mistake() {
         ["timeout-from-job-start", "began that task at", "only ten", "` again"],
         ["one-task-at-a-time", "in the map function", "whenever one is idle", "begins to "],
         ["reduce-too-early", "before the map of `pg-", "every map task", "begins to map `pg-"],
-        ["done-when-handed-out", "has not finished that", "done only when", "the job is done"],
+        [
+            "done-when-handed-out",
+            "that reduce task, and crashed",
+            "done only when",
+            "the job is done",
+        ],
         ["counts-reports", "before the map of `pg-", "only once", "RESUMED"],
         [
             "late-map-counts-as-reduce",
@@ -47,10 +52,12 @@ fn a_report_names_the_cause_of_each_mistake() {
         ],
         ["exits-when-idle", "exits at", "must wait", "reply, Wait"],
         ["never-exits", "is still running", "must exit", ""],
-        ["output-in-place", "was written by two workers", "temporary file", "for writing"],
-        ["intermediate-in-place", "panicked", "temporary file", "reads `mr-"],
-        ["appends-output", "was extended by two workers", "instead of adding", "for appending"],
+        ["output-in-place", "was written by two", "temporary file", "for writing"],
+        ["intermediate-in-place", "panicked", "temporary file", "for writing"],
+        ["appends-output", "was extended by two", "instead of adding", "for appending"],
         ["removes-intermediate-files", "without `mr-", "Keep the intermediate", "removes `mr-"],
+        ["never-renames-output", "has not stored the result there", "to `mr-out-N`", "reduce \""],
+        ["one-temporary-name", "panicked", "with a unique name", "opens `tmp` for writing"],
     ];
     let planted = Vec::from_iter(solution::full_submission().bugs.iter().map(|it| it.name));
     assert_eq!(planted, expected.map(|it| it[0]));
@@ -96,12 +103,16 @@ fn a_plan_that_a_correct_solution_could_fail_is_refused() {
         }
     };
     let lossy = |plan: &mut Plan| plan.net = NetConditions { drop: 1, ..plan.net.clone() };
+    let slow = |plan: &mut Plan| plan.disk.sync = DurationRange::millis(1, 400);
     for (found, expected) in [
         (refusal("1-indexer", &crash(1)), "single workers"),
         (refusal("1-job-count", &crash(2)), "without faults"),
         (refusal("1-indexer", &lossy), "no faults of the network"),
         (refusal("1-indexer", &|plan| _ = plan.script.remove(0)), "exactly one operation `job`"),
         (refusal("1-map-parallel", &|plan| plan.servers = 2), "two workers"),
+        (refusal("1-indexer", &slow), "at most 10ms"),
+        (refusal("1-map-parallel", &job("inputs", json!(1))), "needs 8 tasks"),
+        (refusal("1-early-exit", &job("reduce-tasks", json!(1))), "a range up to 200.0ms"),
         (refusal("1-indexer", &job("inputs", json!(14))), "must be 1 to 13"),
         (refusal("1-indexer", &job("reduce-tasks", json!(0))), "must be 1 to 100"),
     ] {
