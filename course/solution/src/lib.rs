@@ -9,7 +9,7 @@ pub mod kvraft;
 pub mod kvsrv;
 pub mod leases;
 pub mod lock;
-pub mod mapreduce;
+mod mapreduce;
 pub mod raft;
 pub mod rsm;
 pub mod shardctrler;

@@ -252,8 +252,8 @@ impl JobWorker {
                 continue;
             }
             let pairs: Vec<KeyValue> = decode(&stored.expect("each map task has finished"));
-            for KeyValue { key, value } in pairs {
-                groups.entry(key).or_default().push(value);
+            for pair in pairs {
+                groups.entry(pair.key).or_default().push(pair.value);
             }
         }
         let mut output = String::new();

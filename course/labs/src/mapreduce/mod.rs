@@ -42,11 +42,19 @@ pub trait Worker: 'static {
 
 /// One result of the map function. Neither text contains white space.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct KeyValue {
     /// All values with the same key go to one call of the reduce function.
     pub key: String,
     /// The value.
     pub value: String,
+}
+
+impl KeyValue {
+    /// Creates a pair, for example from a line of an intermediate file.
+    pub fn new(key: impl Into<String>, value: impl Into<String>) -> KeyValue {
+        KeyValue { key: key.into(), value: value.into() }
+    }
 }
 
 /// The number of the reduce task that is responsible for a key, from 0 to `reduce_tasks - 1`.

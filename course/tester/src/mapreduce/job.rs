@@ -90,7 +90,7 @@ impl Job {
         let mut job = Job { spec, inputs, values: BTreeMap::new() };
         let mut pairs = Vec::from_iter(job.inputs.iter().flat_map(|it| job.map(&it.0, &it.1)));
         pairs.sort();
-        for KeyValue { key, value } in pairs {
+        for KeyValue { key, value, .. } in pairs {
             job.values.entry(key).or_default().push(value);
         }
         job
@@ -102,7 +102,7 @@ impl Job {
             ApplicationName::Indexer => title_of(input),
         };
         let words = contents.split(|it: char| !it.is_alphabetic()).filter(|it| !it.is_empty());
-        words.map(|word| KeyValue { key: word.into(), value: value.into() }).collect()
+        words.map(|word| KeyValue::new(word, value)).collect()
     }
 
     pub(super) fn reduce(&self, values: &[String]) -> String {

@@ -80,7 +80,7 @@ fn changed_root(course: &Path, names: &NamesInUse) -> Option<SourceWarning> {
 }
 
 fn is_module(name: &str) -> bool {
-    ROOT_FILE.contains(&format!("pub mod {name};"))
+    ROOT_FILE.contains(&format!("mod {name};"))
 }
 
 fn is_function(name: &str) -> bool {
