@@ -209,9 +209,7 @@ impl Worker for JobWorker {
                 Some(Order::Wait) if worker.env.bug("exits-when-idle") => return,
                 Some(Order::Wait) => worker.env.sleep(IDLE_PAUSE).await,
                 //~ bug
-                Some(Order::Exit) | None if worker.env.bug("never-exits") => {
-                    worker.env.sleep(IDLE_PAUSE).await;
-                }
+                None if worker.env.bug("never-exits") => {}
                 Some(Order::Exit) | None => return,
             }
         }

@@ -30,7 +30,7 @@ const DONE: u8 = b'd';
 
 /// As in the course's script.
 const LAYOUT: JobLayout =
-    JobLayout { directory: "src/main/mr-tmp/", input_prefix: "../", replaces_workers: true };
+    JobLayout { directory: "src/main/mr-tmp/", input_prefix: "../", judges_all_exits: false };
 const INPUT_DIRECTORY: &str = "src/main/";
 /// The skeletons put their socket here.
 const SOCKET_DIRECTORY: &str = "var/tmp/";

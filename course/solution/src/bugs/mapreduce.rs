@@ -62,8 +62,8 @@ pub const BUGS: &[PlantedBug] = &[
     PlantedBug {
         name: "never-exits",
         part: "1",
-        about: "A worker keeps asking for tasks after the job is done.",
-        scenario: "1-early-exit",
+        about: "A worker that gets no reply asks again, although the coordinator has exited.",
+        scenario: "1-late-reduce",
         check: "worker-exits",
     },
     PlantedBug {

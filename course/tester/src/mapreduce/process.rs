@@ -112,9 +112,7 @@ impl JobProcess {
     /// The course starts a new worker for each one that exits in its test with crashes.
     fn check_exit(&self, is_clean: bool, detail: &str) {
         let run = &self.run;
-        let is_forbidden = !run.layout.replaces_workers
-            || run.job.spec.expect == Some(Expectation::TimelyExits)
-            || !is_clean && !lock(&run.record).has_faults;
+        let is_forbidden = run.judges_exits() || !is_clean && !lock(&run.record).has_faults;
         let Some(flaw) = run.output_flaw(&self.env).filter(|_| is_forbidden) else { return };
         let now = run.referee.now();
         let node = self.env.id();

@@ -40,8 +40,8 @@ pub struct JobLayout {
     pub directory: &'static str,
     /// What leads from there to the input files.
     pub input_prefix: &'static str,
-    /// Whether a worker that exits early is replaced, unless the test is about such exits.
-    pub replaces_workers: bool,
+    /// If false, only the test that is about exits minds a worker that exits early or never.
+    pub judges_all_exits: bool,
 }
 
 /// Runs the program of a node until it ends.
@@ -86,6 +86,11 @@ pub fn begin(
 impl JobRun {
     fn is_done(&self) -> bool {
         lock(&self.record).is_done
+    }
+
+    /// Whether workers must exit after the job, and not before.
+    pub(super) fn judges_exits(&self) -> bool {
+        self.layout.judges_all_exits || self.job.spec.expect == Some(Expectation::TimelyExits)
     }
 
     pub(super) fn output_flaw(&self, env: &Env) -> Option<OutputFlaw> {
@@ -174,9 +179,7 @@ impl JobRun {
         while running().is_some() && self.referee.now() < deadline {
             env.sleep(POLL).await;
         }
-        if let Some(node) = running()
-            && self.job.spec.expect == Some(Expectation::TimelyExits)
-        {
+        if let Some(node) = running().filter(|_| self.judges_exits()) {
             let detail = format!("{node} is still running {EXIT_TIME:?} after the job was done");
             self.referee.violate(&WORKER_EXITS, detail);
         }

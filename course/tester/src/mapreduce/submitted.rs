@@ -83,7 +83,7 @@ struct SubmittedPrograms {
 
 impl JobPrograms for SubmittedPrograms {
     fn layout(&self) -> JobLayout {
-        JobLayout { directory: "", input_prefix: "", replaces_workers: false }
+        JobLayout { directory: "", input_prefix: "", judges_all_exits: true }
     }
 
     fn boot(self: Arc<Self>, node: &labrpc::Env) -> JobProgram {
