@@ -69,6 +69,9 @@ impl UserProgram for GoSystem {
     fn why_optional(&self) -> Option<&str> {
         match self.part.name {
             CHALLENGES => Some("these exercises are optional"),
+            "1" if self.part.checkout.parts.iter().any(|(name, begun)| *begun && name != "1") => {
+                Some("you have started a later lab")
+            }
             _ if self.needs_leases() => Some("shardlab cannot test controllers with leases"),
             name => (!self.part.checkout.parts[name]).then_some("the code looks unwritten"),
         }

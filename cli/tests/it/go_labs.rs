@@ -360,9 +360,11 @@ fn without_a_part_all_that_is_written_and_compiles_is_run() {
     };
     write("kvraft", "package raftkv\nfunc f() { rf.Start(missing) }");
     write("shardmaster", "package shardmaster\n// rf.Start(op)");
+    write("mr", "package mr\nfunc Worker() { mapf(missing) }");
     let server = std::fs::read_to_string(root.join("raft/server.go")).unwrap();
     write("raft", &server.replace("panic(\"asked\")", "return true"));
     let output = shell(home.path(), lab, 2);
+    assert!(output.contains("since you have started a later lab: 1\n"), "{output}");
     assert!(
         output.contains("SKIPPED unless named, since the code looks unwritten: 4C, 5A"),
         "{output}"
@@ -412,7 +414,7 @@ fn what_is_missing_or_wrong_is_one_line() {
     std::fs::write(home.path().join("my labs/src/raft/new.go"), "package raft\nvar _ = x").unwrap();
     for (line, cause) in [
         ("\"$0\" run 3A --go nowhere", "cannot read the directory `nowhere`"),
-        ("\"$0\" run 3A --go .", "neither `src/raft1` nor `src/raft`"),
+        ("\"$0\" run 3A --go .", "none of `src/mr`, `src/raft1` and `src/raft`"),
         ("\"$0\" run 2A --go 'my labs'", "it has 3A, 3B, 3C, 3D for Raft"),
         ("PATH=/nowhere \"$0\" run 3A --go 'my labs'", "install Go 1.21 or later"),
         ("\"$0\" run 3A --go 'my labs'", "my labs/src/raft/new.go:2:9: undefined: x; move `x`"),
