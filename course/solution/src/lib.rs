@@ -9,7 +9,8 @@ pub mod kvraft;
 pub mod kvsrv;
 pub mod leases;
 pub mod lock;
-mod mapreduce;
+#[doc(hidden)]
+pub mod mapreduce;
 pub mod raft;
 pub mod rsm;
 pub mod shardctrler;

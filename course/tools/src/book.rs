@@ -82,17 +82,19 @@ pub fn included_bugs(chapter: &str) -> impl Iterator<Item = &str> {
 
 fn write_bug(name: &str, directory: &Path) -> Result<(), String> {
     let ShrunkRun { mut plan, report } = ShrunkRun::of(bug_named(name)?, 0)?;
-    let violation = report.violation().expect("a shrunk plan fails");
     let mut timeline = report.timeline();
     let key_events = story(&timeline);
     // These are lines of the reference solution, which students do not have.
-    timeline.events.iter_mut().for_each(|event| event.source = None);
+    let violation = timeline.violation.as_mut().expect("a shrunk plan fails");
+    for place in timeline.events.iter_mut().filter_map(|event| event.source.take()) {
+        violation.detail = violation.detail.replace(&format!(" ({place})"), "");
+    }
+    let check = violation.check.clone();
+    let detail = violation.detail.clone();
     write(&directory.join(format!("{name}.html")), &RunPage::of(&timeline).to_html())?;
     // Without the bug, the plan is a small test for a student's own code.
     plan.bug = None;
     write(&directory.join(format!("{name}.json")), &plan.to_json())?;
-    let check = &violation.check;
-    let detail = &violation.detail;
     let events = text::sentences(&timeline, &key_events);
     let section = format!(
         "```text\nVIOLATED  {check}\n  {detail}\n\n{events}```\n\n\

@@ -2,7 +2,7 @@
 
 use shardlab_labs::{Env, PlantedBug};
 
-pub const BUGS: &[PlantedBug] = &[
+pub(crate) const BUGS: &[PlantedBug] = &[
     PlantedBug {
         name: "no-timeout",
         part: "1",
@@ -111,7 +111,7 @@ pub const BUGS: &[PlantedBug] = &[
 ];
 
 /// With these bugs, a reduce task takes a missing file for an empty one, as many solutions do.
-pub fn skips_missing_files(env: &Env) -> bool {
+pub(crate) fn skips_missing_files(env: &Env) -> bool {
     ["reduce-too-early", "counts-reports", "removes-intermediate-files"]
         .iter()
         .any(|it| env.bug(it))

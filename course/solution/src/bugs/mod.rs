@@ -8,7 +8,7 @@ mod raft;
 mod shard;
 mod txn;
 
-pub use mapreduce::{BUGS as OF_MAP_REDUCE, skips_missing_files};
+pub(crate) use mapreduce::{BUGS as OF_MAP_REDUCE, skips_missing_files};
 
 use shardlab_labs::PlantedBug;
 

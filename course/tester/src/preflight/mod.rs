@@ -11,6 +11,8 @@ use std::path::{Path, PathBuf};
 
 /// The `lib.rs` of the grader. A test compares it with that of the skeleton.
 pub const ROOT_FILE: &str = include_str!("lib.txt");
+/// The `lib.rs` of a directory that was handed out before the course had lab 1.
+const EARLIER_ROOT_FILE: &str = include_str!("lib-without-lab-1.txt");
 
 /// What to do about a crate that the grader lacks.
 pub const ONLY_THESE_CRATES: &str = "A submission may use only `std`, `shardlab_labs` and `serde`. \
@@ -66,7 +68,8 @@ fn changed_root(course: &Path, names: &NamesInUse) -> Option<SourceWarning> {
             lines.filter_map(|it| it.split("//").next()).flat_map(str::split_whitespace),
         )
     };
-    if code(&userio::text::read(&file, userio::text::TextLimits::SMALL).ok()?) == code(ROOT_FILE) {
+    let theirs = userio::text::read(&file, userio::text::TextLimits::SMALL).ok()?;
+    if [ROOT_FILE, EARLIER_ROOT_FILE].map(code).contains(&code(&theirs)) {
         return None;
     }
     let added = names.of_root.iter().find(|(name, _)| !is_module(name) && !is_function(name));
@@ -80,7 +83,7 @@ fn changed_root(course: &Path, names: &NamesInUse) -> Option<SourceWarning> {
 }
 
 fn is_module(name: &str) -> bool {
-    ROOT_FILE.contains(&format!("mod {name};"))
+    ROOT_FILE.contains(&format!("pub mod {name};"))
 }
 
 fn is_function(name: &str) -> bool {
