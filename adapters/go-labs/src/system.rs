@@ -156,9 +156,10 @@ impl SystemUnderTest for GoSystem {
     sim::internal::released_option_methods!(SystemUnderTest);
 
     fn adapt_plan(&self, plan: &mut Plan) {
-        match self.as_black_box() {
-            Some(black_box) => black_box.adapt_plan(plan),
-            None => raft::plans::adapt(plan),
+        match &self.tests {
+            LabTests::Job(job) => job.adapt_plan(plan),
+            LabTests::Raft => raft::plans::adapt(plan),
+            LabTests::Services(services) => services.adapt_plan(plan),
         }
     }
 
