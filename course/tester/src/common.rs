@@ -5,7 +5,7 @@ use shardlab_labs::raft::{AppendOutcome, Message, RaftConfig};
 use shardlab_labs::{Env, PlantedBug, RunSettings, Submission};
 use sim::plan::{Knobs, Plan};
 use sim::system::black_box::Referee;
-use sim::system::{BugInfo, MessageClass, MessageSummary};
+use sim::system::{BugInfo, MessageClass, MessageSummary, SystemOptions};
 use std::sync::Arc;
 
 /// A submission in the tests of one part.
@@ -16,6 +16,14 @@ pub struct PartUnderTest {
 }
 
 impl PartUnderTest {
+    /// What the runner may assume of every submission.
+    pub(crate) fn options() -> SystemOptions {
+        let mut options = SystemOptions::default();
+        options.survives_fork = true;
+        options.has_short_steps = true;
+        options
+    }
+
     /// The environment of one boot of a node. `bug` is that of the plan.
     pub fn env(&self, node: labrpc::Env, bug: &Option<String>) -> Env {
         Env::new(node, RunSettings { part: self.part, bug: bug.clone() })

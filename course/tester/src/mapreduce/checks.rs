@@ -77,8 +77,8 @@ pub(super) const WORKER_EXITS: CheckInfo = CheckInfo::external(
     "worker-exits",
     "Each worker exits when the job is done",
     "the course, lab 1",
-    "A worker must exit when the coordinator says so, and also when a call gets no reply, because \
-     the coordinator exits a second after the job is done.",
+    "A worker must exit when the coordinator tells it to. It must also exit when a call fails, \
+     because the coordinator exits one second after the job is done.",
 );
 
 pub(super) const PARALLEL_TASKS: CheckInfo = CheckInfo::external(

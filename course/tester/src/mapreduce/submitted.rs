@@ -39,10 +39,7 @@ impl BlackBox for SubmittedJob {
     }
 
     fn options(&self) -> SystemOptions {
-        let mut options = SystemOptions::default();
-        options.survives_fork = true;
-        options.has_short_steps = true;
-        options
+        PartUnderTest::options()
     }
 
     sim::internal::released_option_methods!(BlackBox);

@@ -88,9 +88,7 @@ impl SystemUnderTest for SubmittedRaft {
     }
 
     fn options(&self) -> SystemOptions {
-        let mut options = SystemOptions::default();
-        options.survives_fork = true;
-        options.has_short_steps = true;
+        let mut options = PartUnderTest::options();
         options.decodes_messages = true;
         options.capabilities.snapshots = self.0.part >= "3D";
         options
