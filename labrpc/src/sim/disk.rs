@@ -16,6 +16,7 @@ mod view;
 pub use view::DiskView;
 
 use super::directories::{Directories, is_directory};
+use super::file_content::FileContent;
 use super::file_names::{FileNames, Name, NameChange};
 use super::hash_rng::HashRng;
 use crate::disk_op::DiskError;
@@ -24,7 +25,6 @@ use bytes::Bytes;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
-use std::sync::Arc;
 
 /// Unit in which a write is torn.
 const SECTOR: u64 = 512;
@@ -51,41 +51,19 @@ impl Patch {
         }
     }
 
-    fn apply(&self, content: &mut Vec<u8>) {
+    fn apply(&self, content: &mut FileContent) {
         match self {
-            Patch::Write { offset, bytes } => {
-                let start = *offset as usize;
-                let end = *offset as usize + bytes.len();
-                if content.len() == start {
-                    content.extend_from_slice(bytes);
-                    return;
-                }
-                if content.len() < end {
-                    resize(content, end);
-                }
-                content[start..end].copy_from_slice(bytes);
-            }
-            Patch::Truncate { len } => resize(content, *len as usize),
+            Patch::Write { offset, bytes } => content.write(*offset as usize, bytes),
+            Patch::Truncate { len } => content.set_len(*len as usize),
         }
     }
 }
 
-/// Programs reserve many megabytes for a log. The allocator can provide such a hole as pages of
-/// zeros that take no memory until they are written.
-fn resize(content: &mut Vec<u8>, len: usize) {
-    if len < 2 * content.len() + (1 << 20) {
-        return content.resize(len, 0);
-    }
-    let old = std::mem::replace(content, vec![0; len]);
-    content[..old.len()].copy_from_slice(&old);
-}
-
 #[derive(Default)]
 struct Inode {
-    /// Shared with observers while they read it.
-    durable: Arc<Vec<u8>>,
+    durable: FileContent,
     /// What reads see instead of `durable`, if a failed sync has left lost writes in the cache.
-    cached: Option<Vec<u8>>,
+    cached: Option<FileContent>,
     pending: VecDeque<Patch>,
     /// File length including the pending changes.
     len: u64,
@@ -136,25 +114,25 @@ impl Inode {
             let Some(patch) = self.pending.pop_front() else { break };
             self.settled += 1;
             if keep {
-                patch.apply(Arc::make_mut(&mut self.durable));
+                patch.apply(&mut self.durable);
                 self.cached.iter_mut().for_each(|cached| patch.apply(cached));
             }
         }
-        self.cached.take_if(|cached| *cached == *self.durable);
+        self.cached.take_if(|cached| *cached == self.durable);
         if !keep {
             self.len = self.current().len() as u64;
         }
     }
 
     fn settle_in_cache(&mut self, up_to: u64) {
-        let cached = self.cached.get_or_insert_with(|| self.durable.to_vec());
+        let cached = self.cached.get_or_insert_with(|| self.durable.clone());
         while self.settled < up_to {
             let Some(patch) = self.pending.pop_front() else { break };
             self.settled += 1;
             patch.apply(cached);
             // A truncation is in the journal of the file system, not in a page of the file.
             if matches!(patch, Patch::Truncate { .. }) {
-                patch.apply(Arc::make_mut(&mut self.durable));
+                patch.apply(&mut self.durable);
             }
         }
     }
@@ -165,15 +143,15 @@ impl Inode {
     }
 
     /// What reads see, apart from the pending changes.
-    fn clean(&self) -> &[u8] {
+    fn clean(&self) -> &FileContent {
         self.cached.as_ref().unwrap_or(&self.durable)
     }
 
-    fn current(&self) -> Cow<'_, [u8]> {
+    fn current(&self) -> Cow<'_, FileContent> {
         if self.pending.is_empty() {
             return Cow::Borrowed(self.clean());
         }
-        let mut content = self.clean().to_vec();
+        let mut content = self.clean().clone();
         self.pending.iter().for_each(|patch| patch.apply(&mut content));
         Cow::Owned(content)
     }
@@ -200,7 +178,7 @@ pub enum DiskVersion {
 
 /// A copy of the durable files of a disk.
 #[derive(Clone, Default)]
-pub(crate) struct Image(BTreeMap<Name, Arc<Vec<u8>>>);
+pub(crate) struct Image(BTreeMap<Name, FileContent>);
 
 /// The disk of one node.
 #[derive(Default)]
@@ -303,9 +281,10 @@ impl SimDisk {
         };
         // A write of the whole part hides everything before it.
         let first = inode.pending.iter().rposition(covers).unwrap_or_else(|| {
-            let clean = inode.clean().len().saturating_sub(offset as usize).min(buffer.len());
-            buffer[clean..].fill(0);
-            copy_overlap((0, inode.clean()), (offset, buffer));
+            let stored = inode.clean().stored();
+            let filled = stored.len().saturating_sub(offset as usize).min(buffer.len());
+            buffer[filled..].fill(0);
+            copy_overlap((0, stored), (offset, buffer));
             0
         });
         for patch in inode.pending.range(first..) {
@@ -322,8 +301,7 @@ impl SimDisk {
 
     /// Whether these bytes are durable at this offset.
     pub fn is_on_device(&self, file: &str, offset: u64, bytes: &[u8]) -> Result<bool, DiskError> {
-        let rest = self.inode(file)?.1.durable.get(offset as usize..);
-        Ok(rest.unwrap_or_default().starts_with(bytes))
+        Ok(self.inode(file)?.1.durable.has_at(offset as usize, bytes))
     }
 
     pub fn append(&mut self, file: &str, bytes: Bytes) {
@@ -452,11 +430,11 @@ impl SimDisk {
                 let mut rng = next_rng();
                 let is_committed = has_journal && matches!(patch, Patch::Truncate { .. });
                 if is_committed || rng.chance(keep) {
-                    patch.apply(Arc::make_mut(&mut inode.durable));
+                    patch.apply(&mut inode.durable);
                 } else if rng.chance(share_of_rest(tear, keep))
                     && let Patch::Write { offset, bytes } = patch
                 {
-                    let content = Arc::make_mut(&mut inode.durable);
+                    let content = &mut inode.durable;
                     if self.tears_early {
                         let bytes = bytes.slice(..bytes.len().min(rng.below(EARLY_TEAR) as usize));
                         Patch::Write { offset, bytes }.apply(content);
@@ -469,7 +447,8 @@ impl SimDisk {
             inode.drop_cache();
             if has_journal {
                 // The blocks of lost writes have to be allocated again.
-                let data = &inode.durable[..written.min(inode.len) as usize];
+                let stored = inode.durable.stored();
+                let data = &stored[..stored.len().min(written as usize)];
                 let end = data.iter().rposition(|byte| *byte != 0).map_or(0, |at| at + 1);
                 inode.hole = inode.len - end as u64;
             }
@@ -497,8 +476,8 @@ impl SimDisk {
     /// this file, or `None` if there is no such file or byte.
     pub fn flip(&mut self, prefix: &str, offset: u64) -> Option<String> {
         let (name, id) = self.durable.0.iter().find(|(name, _)| name.starts_with(prefix))?;
-        let byte = Arc::make_mut(&mut self.inodes.get_mut(id)?.durable).get_mut(offset as usize)?;
-        *byte ^= 0x10;
+        let at = offset as usize;
+        *self.inodes.get_mut(id)?.durable.part_mut(at, at.saturating_add(1)).first_mut()? ^= 0x10;
         Some(name.to_string())
     }
 
@@ -507,9 +486,9 @@ impl SimDisk {
     pub fn toggle_unreadable(&mut self, file: &str, offset: u64) {
         let Ok(Inode { unreadable, durable, .. }) = self.inode_mut(file) else { return };
         // Observers read past the device, and must see that the whole sector is lost.
-        let sector =
-            Arc::make_mut(durable).chunks_mut(SECTOR as usize).nth((offset / SECTOR) as usize);
-        sector.into_iter().flatten().for_each(|byte| *byte ^= (offset % 251) as u8 + 1);
+        let start = offset / SECTOR * SECTOR;
+        let sector = durable.part_mut(start as usize, start.saturating_add(SECTOR) as usize);
+        sector.iter_mut().for_each(|byte| *byte ^= (offset % 251) as u8 + 1);
         match unreadable.iter().position(|at| *at == offset) {
             Some(nth) => _ = unreadable.remove(nth),
             None => unreadable.push(offset),
@@ -520,7 +499,7 @@ impl SimDisk {
     pub fn lose_end(&mut self, file: &str, len: u64) {
         self.write_back();
         let Ok(inode) = self.inode_mut(file) else { return };
-        Arc::make_mut(&mut inode.durable).truncate(len as usize);
+        inode.durable.set_len(inode.durable.len().min(len as usize));
         inode.len = inode.durable.len() as u64;
     }
 
@@ -571,7 +550,7 @@ fn share_of_rest(tear: u32, keep: u32) -> u32 {
 }
 
 /// Applies a part of a write: a prefix, or any subset of its sectors. Gaps read as zeros.
-fn tear_write(content: &mut Vec<u8>, offset: u64, bytes: &Bytes, rng: &mut HashRng) {
+fn tear_write(content: &mut FileContent, offset: u64, bytes: &Bytes, rng: &mut HashRng) {
     if bytes.is_empty() {
         return;
     }

@@ -3,6 +3,7 @@
 use super::{DiskVersion, SimDisk};
 use crate::disk_op::DiskError;
 use crate::persister::Directory;
+use crate::sim::file_content::FileContent;
 use crate::sim::file_names::FileNames;
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -22,18 +23,23 @@ impl<'a> DiskView<'a> {
 
     /// The content of a file; `None` if this version of the disk has no such file.
     pub fn read(&self, file: &str) -> Option<Cow<'a, [u8]>> {
-        let inode = &self.disk.inodes[self.names().get(file)?];
-        Some(match self.face {
-            DiskVersion::Durable => Cow::Borrowed(&inode.durable),
-            DiskVersion::Current => inode.current(),
-        })
+        self.file(file).map(bytes_of)
     }
 
     /// Like [`DiskView::read`], for the node itself, which cannot read a bad sector.
     pub(crate) fn read_from_device(&self, file: &str) -> Result<Vec<u8>, DiskError> {
         let (_, inode) = self.disk.inode(file)?;
-        let content = inode.is_readable(0..inode.len).then(|| inode.current().into_owned());
+        let content =
+            inode.is_readable(0..inode.len).then(|| bytes_of(inode.current()).into_owned());
         content.ok_or_else(|| DiskError::Failed(file.into()))
+    }
+
+    fn file(&self, name: &str) -> Option<Cow<'a, FileContent>> {
+        let inode = &self.disk.inodes[self.names().get(name)?];
+        Some(match self.face {
+            DiskVersion::Durable => Cow::Borrowed(&inode.durable),
+            DiskVersion::Current => inode.current(),
+        })
     }
 
     fn names(&self) -> &'a FileNames {
@@ -41,6 +47,13 @@ impl<'a> DiskView<'a> {
             DiskVersion::Durable => &self.disk.durable,
             DiskVersion::Current => &self.disk.current,
         }
+    }
+}
+
+fn bytes_of(content: Cow<'_, FileContent>) -> Cow<'_, [u8]> {
+    match content {
+        Cow::Borrowed(content) => content.whole(),
+        Cow::Owned(content) => Cow::Owned(Arc::unwrap_or_clone(content.into_shared())),
     }
 }
 
@@ -52,9 +65,6 @@ impl Directory for DiskView<'_> {
         self.read(file)
     }
     fn shared_content(&self, file: &str) -> Option<Arc<Vec<u8>>> {
-        let inode = &self.disk.inodes[self.names().get(file)?];
-        let is_durable = self.face == DiskVersion::Durable
-            || (inode.pending.is_empty() && inode.cached.is_none());
-        Some(if is_durable { inode.durable.clone() } else { Arc::new(inode.current().into()) })
+        Some(self.file(file)?.into_owned().into_shared())
     }
 }

@@ -34,6 +34,7 @@ mod disk;
 mod disk_ops;
 mod duration;
 mod env;
+mod file_content;
 mod file_names;
 mod fork;
 mod hash_rng;
