@@ -10,7 +10,9 @@ use crate::raft::types::Role;
 impl Driver {
     #[cold]
     pub(super) fn show_queues(&self) {
-        lock(&self.shared.queue_lengths).extend([
+        let shown = &mut lock(&self.shared.queue_lengths).of_driver;
+        shown.clear();
+        shown.extend([
             ("calls of Raft", self.calls.proposals.len() + self.calls.reads.len()),
             ("chunks", self.reading.len() + self.waiting_chunk.iter().len()),
             ("archived segments", self.raft.archive.len()),

@@ -122,8 +122,14 @@ pub(crate) struct Shared {
     pub leader_changes: AtomicU64,
     /// Whether a simulation checks the queues, so that `queue_lengths` must be kept up to date.
     pub shows_queues: AtomicBool,
-    /// The lengths of the queues of the driver and of the service.
-    pub queue_lengths: Mutex<BTreeMap<&'static str, usize>>,
+    pub queue_lengths: Mutex<QueueLengths>,
+}
+
+/// The names and lengths of a server's queues. Each task replaces its list whenever it has run.
+#[derive(Default)]
+pub(crate) struct QueueLengths {
+    pub of_driver: Vec<(&'static str, usize)>,
+    pub of_service: Vec<(&'static str, usize)>,
 }
 
 /// A call from the service.
@@ -377,7 +383,7 @@ impl Node {
     }
 
     /// Where the service writes the lengths of its queues, if a simulation checks them.
-    pub(crate) fn shown_queues(&self) -> Option<&Mutex<BTreeMap<&'static str, usize>>> {
+    pub(crate) fn shown_queues(&self) -> Option<&Mutex<QueueLengths>> {
         self.shared.shows_queues.load(Ordering::Relaxed).then_some(&self.shared.queue_lengths)
     }
 
@@ -387,7 +393,10 @@ impl Node {
         if !self.shared.shows_queues.swap(true, Ordering::Relaxed) {
             self.shared.deliveries.wake();
         }
-        lock(&self.shared.queue_lengths).clone().into_iter().collect()
+        let shown = lock(&self.shared.queue_lengths);
+        let mut all = [&shown.of_driver[..], &shown.of_service].concat();
+        all.sort_unstable();
+        all
     }
 
     /// Waits for the next entry or snapshot to apply. Only one task may call this function.

@@ -28,7 +28,9 @@ impl<M: StateMachine> Driver<M> {
             *timer = self.env.sleep(INTERVAL);
         }
         let reads = self.reads.count + self.follower_reads.count;
-        labrpc::lock(shown).extend([
+        let shown = &mut labrpc::lock(shown).of_service;
+        shown.clear();
+        shown.extend([
             ("pending replies", self.pending_replies.operation_count()),
             ("proposals", self.proposals.len() + self.waiters.len()),
             ("reads", reads + self.queued_barrier_reads.len()),
