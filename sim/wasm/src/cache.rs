@@ -4,10 +4,11 @@
 //! to the directory.
 
 use std::fs::{self, DirBuilder, File};
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, BufRead, BufReader, IsTerminal, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
+use xxhash_rust::xxh3::Xxh3;
 
 /// Each edit of a Go program adds a file of about 20 MB.
 const KEPT_FILES: usize = 16;
@@ -48,11 +49,13 @@ pub fn entry(
     }
     turn.lock().map_err(failed)?;
     let sum = path.with_extension("sum");
-    if !fs::read(&path).is_ok_and(|code| fs::read(&sum).is_ok_and(|it| it == checksum(&code))) {
+    let actual = File::open(&path).and_then(checksum);
+    if !actual.is_ok_and(|actual| fs::read(&sum).is_ok_and(|it| it == actual)) {
         let code = compile()?;
         // A process that has mapped the old file keeps it.
         let mut file = tempfile::NamedTempFile::new_in(directory).map_err(failed)?;
-        file.write_all(&code).and_then(|()| fs::write(sum, checksum(&code))).map_err(failed)?;
+        file.write_all(&code).map_err(failed)?;
+        checksum(&*code).and_then(|it| fs::write(sum, it)).map_err(failed)?;
         file.persist(&path).map_err(|it| failed(it.error))?;
     }
     let lock = File::open(&path).map_err(failed)?;
@@ -61,8 +64,16 @@ pub fn entry(
     Ok(CacheEntry { path, _lock: lock })
 }
 
-fn checksum(code: &[u8]) -> [u8; 8] {
-    xxhash_rust::xxh3::xxh3_64(code).to_le_bytes()
+/// Reads in pieces, because the code of a large server has a hundred megabytes.
+fn checksum(code: impl Read) -> io::Result<[u8; 8]> {
+    let mut reader = BufReader::with_capacity(256 << 10, code);
+    let mut hasher = Xxh3::new();
+    while let piece @ [_, ..] = reader.fill_buf()? {
+        hasher.update(piece);
+        let len = piece.len();
+        reader.consume(len);
+    }
+    Ok(hasher.digest().to_le_bytes())
 }
 
 fn remove_oldest(directory: &Path) -> io::Result<()> {

@@ -42,13 +42,17 @@ impl GoBuild {
     fn hash_of_inputs(&self, variant: &str) -> Result<u128, String> {
         let (toolchain, root, mut hasher) = (self.toolchain()?, self.root()?, Xxh3::new());
         let mut files = BTreeSet::from([toolchain.gowork.clone()]);
-        for (system, processor, tags) in
-            [("wasip1", "wasm", ""), ("linux", "amd64", "purego,noasm")]
-        {
+        let list = |system: &str, processor: &str, tags: &str| {
             let (mut go, _scratch) = self.with_overlay("list")?;
             go.args(["-e", "-deps", "-f", INPUTS, &toolchain.tags_with(tags)]).args(&self.package);
-            let listed = self.output(go.env("GOOS", system).env("GOARCH", processor))?;
-            files.extend(String::from_utf8_lossy(&listed.stdout).lines().map(PathBuf::from));
+            self.output(go.env("GOOS", system).env("GOARCH", processor))
+        };
+        let listings = std::thread::scope(|scope| {
+            let for_linux = scope.spawn(|| list("linux", "amd64", "purego,noasm"));
+            [list("wasip1", "wasm", ""), for_linux.join().expect("a listing does not panic")]
+        });
+        for listed in listings {
+            files.extend(String::from_utf8_lossy(&listed?.stdout).lines().map(PathBuf::from));
         }
         files.extend(toolchain.flag("overlay").map(PathBuf::from));
         files.extend(toolchain.replaced_files(&root).into_iter().flatten().map(|it| it.1));
