@@ -7,6 +7,7 @@
 
 #![allow(unsafe_code, reason = "a global allocator cannot be written without it")]
 
+use libmimalloc_sys::mi_malloc;
 use mimalloc::MiMalloc;
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::ffi::{CStr, c_char, c_int, c_long};
@@ -58,7 +59,19 @@ macro_rules! delegate {
 }
 
 unsafe impl GlobalAlloc for ChosenAllocator {
-    delegate!(alloc(layout: Layout) -> *mut u8);
+    #[inline]
+    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        // SAFETY: each block of mimalloc is aligned for a word, and one function frees all of them.
+        unsafe {
+            match uses_system() {
+                true => System.alloc(layout),
+                // `MiMalloc` always asks for an alignment, which takes a slower path.
+                false if layout.align() <= align_of::<usize>() => mi_malloc(layout.size()).cast(),
+                false => MiMalloc.alloc(layout),
+            }
+        }
+    }
+
     delegate!(alloc_zeroed(layout: Layout) -> *mut u8);
     delegate!(dealloc(block: *mut u8, layout: Layout) -> ());
     delegate!(realloc(block: *mut u8, layout: Layout, size: usize) -> *mut u8);
