@@ -120,11 +120,10 @@ const AREAS: &[Area] = &[
     Area { places: &["labrpc/src/message.rs"], may_name: &["labrpc", "labrpc::net"], ..INSIDE },
     Area { places: &["labrpc/src/rng.rs"], may_name: &["labrpc", "rand", "rand_chacha"], ..INSIDE },
     Area { places: &["labrpc/src/"], may_name: &["labgob", "labrpc", "futures"], ..INSIDE },
-    // The benchmark compares our network with madsim's own, and users' nodes may call madsim.
+    // Users' nodes may call madsim.
     Area {
-        places: &["labrpc/benches/", "labrpc/tests/it/madsim_calls.rs"],
-        may_name: &["labgob", "labrpc", "labrpc::sim", "madsim", "futures"],
-        prints: true,
+        places: &["labrpc/tests/it/madsim_calls.rs"],
+        may_name: &["labrpc", "labrpc::sim", "madsim", "futures"],
         ..AROUND
     },
     Area {

@@ -3,6 +3,9 @@
 //! Three clients each keep a connection, and send a line whenever the previous one has come back.
 //! `cargo bench -p sim-tokio` is optimized, and `--profile dev` builds as `cargo test` does.
 
+mod cpu_time;
+
+use cpu_time::cpu_seconds;
 use sim::runner::Record;
 use sim_tokio::TokioService;
 use std::sync::Arc;
@@ -79,13 +82,6 @@ fn in_turmoil() {
         });
     }
     simulation.run().expect("no request fails");
-}
-
-fn cpu_seconds() -> f64 {
-    let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
-    // SAFETY: the pointer is valid for the write.
-    unsafe { libc::clock_gettime(libc::CLOCK_PROCESS_CPUTIME_ID, &raw mut time) };
-    time.tv_sec as f64 + time.tv_nsec as f64 / 1e9
 }
 
 fn main() {

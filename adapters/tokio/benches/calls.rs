@@ -1,12 +1,14 @@
-//! Cost of a message in the simulated network, compared with madsim's own network.
+//! The cost of a request and its reply on the simulated networks of labrpc, madsim and turmoil.
 //!
-//! `cargo bench -p labrpc --bench network`
+//! `cargo bench -p sim-tokio --bench calls`
 //!
-//! Each case simulates `CALLS` calls or one-way messages between two nodes, on a separate thread.
-//! Calls have the same payload in both networks. With labrpc, they encode and decode it with
-//! labgob, and the network adds every event to the digest. madsim passes a `Box<dyn Any>`.
+//! Two nodes exchange the same values, and each message takes 1 to 10 ms. On labrpc and on
+//! turmoil's UDP, labgob encodes the values, whereas madsim passes a `Box<dyn Any>`. Only labrpc
+//! sets a deadline for each call and adds every event to a digest.
 
-use divan::Bencher;
+mod cpu_time;
+
+use cpu_time::cpu_seconds;
 use labrpc::sim::{
     BootFn, DiskConditions, DurationRange, NetConditions, NoObserver, RunLimits, Setup, SimCommand,
     SimDuration, SimHandle, run,
@@ -20,7 +22,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-const CALLS: u64 = 20_000;
+const CALLS: u64 = 25_600;
+const ROUNDS: usize = 9;
 const PING: Kind = Kind::new("ping");
 const CLIENT: NodeId = NodeId(1);
 const SERVER: NodeId = NodeId(2);
@@ -40,15 +43,6 @@ impl Ping {
 impl Request for Ping {
     const ID: u64 = 1;
     type Response = u64;
-}
-
-fn main() {
-    divan::main();
-}
-
-/// Runs a simulation on a fresh thread, like the simulator's own callers.
-fn on_a_thread(work: impl FnOnce() + Send + 'static) {
-    std::thread::spawn(work).join().expect("the simulation ran to its end");
 }
 
 fn boot_fn<F: Future<Output = ()> + Send + 'static>(
@@ -88,7 +82,7 @@ fn ours<F: Future<Output = ()> + Send + 'static>(
     assert!(finished.outcome.is_ok());
 }
 
-fn our_calls(in_flight: u64) {
+fn on_labrpc(in_flight: u64) {
     let server = boot_fn(|env| async move {
         loop {
             let request = env.accept().await;
@@ -115,7 +109,7 @@ fn our_calls(in_flight: u64) {
     });
 }
 
-fn their_calls(in_flight: u64) {
+fn on_madsim(in_flight: u64) {
     let runtime = madsim::runtime::Runtime::with_seed_and_config(1, madsim::Config::default());
     let server: SocketAddr = "10.0.0.2:1".parse().expect("an address");
     let client: SocketAddr = "10.0.0.1:1".parse().expect("an address");
@@ -143,6 +137,43 @@ fn their_calls(in_flight: u64) {
     runtime.block_on(done).expect("the client ends");
 }
 
+fn on_turmoil(in_flight: u64) {
+    use turmoil::net::UdpSocket;
+    let mut builder = turmoil::Builder::new();
+    builder.simulation_duration(Duration::from_secs(100_000));
+    builder.min_message_latency(Duration::from_millis(1));
+    builder.max_message_latency(Duration::from_millis(10));
+    let mut simulation = builder.build();
+    simulation.host("server", async || {
+        let socket = UdpSocket::bind("0.0.0.0:1").await?;
+        let mut buffer = [0; 64];
+        loop {
+            let (len, from) = socket.recv_from(&mut buffer).await?;
+            let ping: Ping = labgob::decode(&buffer[..len])?;
+            socket.send_to(&labgob::encode(&(ping.number + ping.text.len() as u64))?, from).await?;
+        }
+    });
+    simulation.client("client", async move {
+        let server = SocketAddr::new(turmoil::lookup("server"), 1);
+        let mut callers = tokio::task::JoinSet::new();
+        for _ in 0..in_flight {
+            let socket = UdpSocket::bind("0.0.0.0:0").await?;
+            callers.spawn(async move {
+                let mut buffer = [0; 64];
+                for number in 0..CALLS / in_flight {
+                    let body = labgob::encode(&Ping::new(number)).expect("small");
+                    socket.send_to(&body, server).await.expect("bound");
+                    let (len, _) = socket.recv_from(&mut buffer).await.expect("no loss");
+                    assert_eq!(labgob::decode::<u64>(&buffer[..len]).expect("ours"), number + 23);
+                }
+            });
+        }
+        callers.join_all().await;
+        Ok(())
+    });
+    simulation.run().expect("no call fails");
+}
+
 /// Performs `CALLS` calls from `in_flight` tasks.
 async fn many<F: Future<Output = ()> + Send + 'static>(
     in_flight: u64,
@@ -166,37 +197,22 @@ async fn many<F: Future<Output = ()> + Send + 'static>(
     }
 }
 
-#[divan::bench(args = [1, 64], sample_count = 10)]
-fn call_ours(bencher: Bencher<'_, '_>, in_flight: u64) {
-    bencher
-        .counter(divan::counter::ItemsCount::new(CALLS))
-        .bench_local(|| on_a_thread(move || our_calls(in_flight)));
-}
-
-#[divan::bench(args = [1, 64], sample_count = 10)]
-fn call_madsim(bencher: Bencher<'_, '_>, in_flight: u64) {
-    bencher
-        .counter(divan::counter::ItemsCount::new(CALLS))
-        .bench_local(|| on_a_thread(move || their_calls(in_flight)));
-}
-
-/// Single one-way messages to a node that waits: the minimum cost of a protocol message.
-#[divan::bench(sample_count = 10)]
-fn one_way_sparse(bencher: Bencher<'_, '_>) {
-    bencher.counter(divan::counter::ItemsCount::new(CALLS)).bench_local(|| {
-        on_a_thread(|| {
-            let echo = boot_fn(|env| async move {
-                loop {
-                    let message = env.recv().await;
-                    env.send(message.from, PING, message.body);
-                }
-            });
-            ours(echo, |env| async move {
-                for _ in 0..CALLS / 2 {
-                    env.send(SERVER, PING, &b"a body of some thirty-two bytes"[..]);
-                    env.recv().await;
-                }
-            });
-        });
-    });
+fn main() {
+    let networks =
+        [("labrpc", on_labrpc as fn(u64)), ("madsim", on_madsim), ("turmoil", on_turmoil)];
+    for in_flight in [1, 64] {
+        let mut times = networks.map(|_| Vec::new());
+        for _ in 0..ROUNDS {
+            for ((_, run), times) in networks.into_iter().zip(&mut times) {
+                let start = cpu_seconds();
+                // A simulation needs a thread that has run nothing else.
+                std::thread::spawn(move || run(in_flight)).join().expect("no call fails");
+                times.push((cpu_seconds() - start) * 1e6 / CALLS as f64);
+            }
+        }
+        for ((name, _), mut times) in networks.into_iter().zip(times) {
+            times.sort_by(f64::total_cmp);
+            println!("{name:<8} {in_flight:>2} in flight: {:.2} µs per call", times[ROUNDS / 2]);
+        }
+    }
 }
