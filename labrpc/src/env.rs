@@ -502,11 +502,7 @@ impl Env {
     pub(crate) async fn disk_len(&self, file: &str) -> Result<u64, DiskError> {
         match &self.backend {
             #[cfg(feature = "sim")]
-            Backend::Sim(env) => {
-                let len =
-                    env.read(|disk| disk.read(file).map(|content| content.len() as u64)).await;
-                len.ok_or_else(|| DiskError::NotFound(file.into()))
-            }
+            Backend::Sim(env) => env.read(|disk| disk.current_len(file)).await,
             #[cfg(feature = "net")]
             Backend::Net(env) => env.disk_len(file).await,
         }

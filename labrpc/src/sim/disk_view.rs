@@ -34,6 +34,11 @@ impl<'a> DiskView<'a> {
         content.ok_or_else(|| DiskError::Failed(file.into()))
     }
 
+    /// The length of a file as the node itself sees it.
+    pub(crate) fn current_len(&self, file: &str) -> Result<u64, DiskError> {
+        self.disk.size(file)
+    }
+
     fn file(&self, name: &str) -> Option<Cow<'a, FileContent>> {
         let inode = &self.disk.inodes[self.names().get(name)?];
         Some(match self.face {

@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-/// Programs reserve many megabytes for a log. A run of zeros this long at the end of a file takes no
-/// memory. A shorter one is stored, so that readers can borrow the whole file.
+/// Programs reserve many megabytes for a log. If a file is extended by this much, the new zeros
+/// take no memory. A smaller extension is stored, so that readers can borrow the whole file.
 const LONG_HOLE: usize = 1 << 20;
 
 /// The content of a file. Clones share their bytes until one of them changes.
@@ -26,12 +26,10 @@ impl FileContent {
     }
 
     pub fn whole(&self) -> Cow<'_, [u8]> {
-        if self.hole == 0 {
-            return Cow::Borrowed(&self.stored);
+        match self.hole {
+            0 => Cow::Borrowed(&self.stored),
+            _ => Cow::Owned(padded(&self.stored, self.len())),
         }
-        let mut bytes = vec![0; self.len()];
-        bytes[..self.stored.len()].copy_from_slice(&self.stored);
-        Cow::Owned(bytes)
     }
 
     pub fn into_shared(self) -> Arc<Vec<u8>> {
@@ -73,8 +71,10 @@ impl FileContent {
 
     fn store_up_to(&mut self, end: usize) -> &mut Vec<u8> {
         let stored = Arc::make_mut(&mut self.stored);
-        if end > stored.len() {
-            self.hole = self.hole.saturating_sub(end - stored.len());
+        self.hole = self.hole.saturating_sub(end.saturating_sub(stored.len()));
+        if end >= 2 * stored.len() + LONG_HOLE {
+            *stored = padded(stored, end);
+        } else if end > stored.len() {
             stored.resize(end, 0);
         }
         stored
@@ -86,6 +86,13 @@ impl PartialEq for FileContent {
         let (longer, shorter) = if self.hole < other.hole { (self, other) } else { (other, self) };
         self.len() == other.len() && shorter.has_at(0, &longer.stored)
     }
+}
+
+/// Unlike `resize`, this lets the allocator provide pages that take no memory until they are used.
+fn padded(start: &[u8], len: usize) -> Vec<u8> {
+    let mut bytes = vec![0; len];
+    bytes[..start.len()].copy_from_slice(start);
+    bytes
 }
 
 fn are_zeros(bytes: &[u8]) -> bool {
