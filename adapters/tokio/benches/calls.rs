@@ -2,9 +2,9 @@
 //!
 //! `cargo bench -p sim-tokio --bench calls`
 //!
-//! Two nodes exchange the same values, and each message takes 1 to 10 ms. On labrpc and on
-//! turmoil's UDP, labgob encodes the values, whereas madsim passes a `Box<dyn Any>`. Only labrpc
-//! sets a deadline for each call and adds every event to a digest.
+//! Two nodes exchange the same values. On labrpc and on turmoil's UDP, labgob encodes them, whereas
+//! madsim passes a `Box<dyn Any>`. Only labrpc sets a deadline for each call and adds every event
+//! to a digest.
 
 mod cpu_time;
 
@@ -23,6 +23,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const CALLS: u64 = 25_600;
+/// turmoil runs each host once per millisecond, so a longer delay would only add idle steps there.
+const LATENCY: Duration = Duration::from_millis(1);
 const ROUNDS: usize = 9;
 const PING: Kind = Kind::new("ping");
 const CLIENT: NodeId = NodeId(1);
@@ -57,7 +59,7 @@ fn ours<F: Future<Output = ()> + Send + 'static>(
     client: impl Fn(Env) -> F + Send + Sync + 'static,
 ) {
     let net = NetConditions {
-        delay: DurationRange::of(SimDuration::millis(1), SimDuration::millis(10)),
+        delay: DurationRange::exactly(SimDuration(LATENCY)),
         ..NetConditions::default()
     };
     let limits = RunLimits { time: SimDuration::secs(100_000), ..RunLimits::default() };
@@ -110,7 +112,9 @@ fn on_labrpc(in_flight: u64) {
 }
 
 fn on_madsim(in_flight: u64) {
-    let runtime = madsim::runtime::Runtime::with_seed_and_config(1, madsim::Config::default());
+    let mut config = madsim::Config::default();
+    config.net.send_latency = LATENCY..LATENCY + Duration::from_nanos(1);
+    let runtime = madsim::runtime::Runtime::with_seed_and_config(1, config);
     let server: SocketAddr = "10.0.0.2:1".parse().expect("an address");
     let client: SocketAddr = "10.0.0.1:1".parse().expect("an address");
     runtime.create_node().ip(server.ip()).build().spawn(async move {
@@ -141,8 +145,7 @@ fn on_turmoil(in_flight: u64) {
     use turmoil::net::UdpSocket;
     let mut builder = turmoil::Builder::new();
     builder.simulation_duration(Duration::from_secs(100_000));
-    builder.min_message_latency(Duration::from_millis(1));
-    builder.max_message_latency(Duration::from_millis(10));
+    builder.rng_seed(1).min_message_latency(LATENCY).max_message_latency(LATENCY);
     let mut simulation = builder.build();
     simulation.host("server", async || {
         let socket = UdpSocket::bind("0.0.0.0:1").await?;
