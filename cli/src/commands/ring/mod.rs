@@ -50,7 +50,7 @@ enum RingCommand {
     Restore(contents::RingRestoreArgs),
     /// Show each node's state and load, and the busiest key ranges.
     Status {
-        /// Show this node's view of the ring [default: the first node to reply]
+        /// Show this node's view of the ring [default: the node that reaches the most members]
         #[arg(long, value_name = "NODE", value_parser = node_id)]
         via: Option<NodeId>,
         /// Print JSON, which includes all ranges.
