@@ -16,27 +16,27 @@ pub(super) struct FileContent {
 }
 
 impl FileContent {
-    pub fn len(&self) -> usize {
+    pub(super) fn len(&self) -> usize {
         self.stored.len() + self.hole
     }
 
     /// The start of the file. All bytes after it are zero.
-    pub fn stored(&self) -> &[u8] {
+    pub(super) fn stored(&self) -> &[u8] {
         &self.stored
     }
 
-    pub fn whole(&self) -> Cow<'_, [u8]> {
+    pub(super) fn whole(&self) -> Cow<'_, [u8]> {
         match self.hole {
             0 => Cow::Borrowed(&self.stored),
             _ => Cow::Owned(padded(&self.stored, self.len())),
         }
     }
 
-    pub fn into_shared(self) -> Arc<Vec<u8>> {
+    pub(super) fn into_shared(self) -> Arc<Vec<u8>> {
         if self.hole == 0 { self.stored } else { Arc::new(self.whole().into_owned()) }
     }
 
-    pub fn has_at(&self, offset: usize, bytes: &[u8]) -> bool {
+    pub(super) fn has_at(&self, offset: usize, bytes: &[u8]) -> bool {
         let rest = self.stored.get(offset..).unwrap_or_default();
         let (front, in_hole) = bytes.split_at(bytes.len().min(rest.len()));
         let fits = bytes.len() <= self.len().saturating_sub(offset);
@@ -44,7 +44,7 @@ impl FileContent {
     }
 
     /// The bytes from `start` up to `end`, or up to the end of the file if that comes first.
-    pub fn part_mut(&mut self, start: usize, end: usize) -> &mut [u8] {
+    pub(super) fn part_mut(&mut self, start: usize, end: usize) -> &mut [u8] {
         let end = end.min(self.len());
         if start >= end {
             return &mut [];
@@ -53,7 +53,7 @@ impl FileContent {
     }
 
     /// Extends the file if necessary. A gap before the offset reads as zeros.
-    pub fn write(&mut self, offset: usize, bytes: &[u8]) {
+    pub(super) fn write(&mut self, offset: usize, bytes: &[u8]) {
         let len = self.len().max(offset + bytes.len());
         let stored = self.store_up_to(offset);
         let (inside, beyond) = bytes.split_at(bytes.len().min(stored.len() - offset));
@@ -62,7 +62,7 @@ impl FileContent {
         self.hole = len - stored.len();
     }
 
-    pub fn set_len(&mut self, len: usize) {
+    pub(super) fn set_len(&mut self, len: usize) {
         if len < self.stored.len() + LONG_HOLE {
             Arc::make_mut(&mut self.stored).resize(len, 0);
         }
