@@ -132,8 +132,8 @@ impl Nodes {
         }
     }
 
-    /// Stops all nodes gracefully. Panics if a node exits with an error.
-    pub async fn stop(mut self) {
+    /// Stops all running nodes gracefully, and returns them. Panics if one exits with an error.
+    pub async fn stop(mut self) -> Vec<NodeConfig> {
         self.assert_all_running();
         let is_running = |node: &&NodeConfig| self.children.contains_key(&node.name);
         let nodes: Vec<NodeConfig> =
@@ -142,6 +142,7 @@ impl Nodes {
         for node in &nodes {
             self.wait_for_exit(node).await;
         }
+        nodes
     }
 
     /// Waits until a stopping node has exited. The exit code must be 0.

@@ -15,7 +15,8 @@ use crate::recorder::{Recorder, RecordingClient, find_violation};
 use crate::sandbox::{Sandbox, TIMEOUT};
 use server::client::{Client, ClientError};
 use server::{
-    ClusterConfig, Engine, GrpcConfig, NodeRole, ServiceStatus, Status, StorageConfig, processes,
+    ClusterConfig, Engine, GrpcConfig, NodeConfig, NodeRole, ServiceStatus, Status, StorageConfig,
+    processes,
 };
 use shardlab::shardmaster::GroupId;
 use sim::history::{Call, History, Outcome};
@@ -86,7 +87,13 @@ pub fn run(sandbox: &Sandbox, torture: &Torture) -> (Evidence, Vec<String>) {
         Evidence { recorder: Recorder::start(), file: sandbox.root.join("history.jsonl"), seed };
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
-    runtime.block_on(faults_and_load(&sandbox.root, torture, &evidence.recorder));
+    let stopped = runtime.block_on(faults_and_load(&sandbox.root, torture, &evidence.recorder));
+    if torture.bug.is_none() {
+        // Clients mostly see leaders. This compares the rows of every replica with its totals.
+        for node in stopped {
+            sandbox.run_ok(&["inspect", node.dir.to_str().unwrap()]);
+        }
+    }
     let history = evidence.history();
     let mut errors = append_check::errors(&history, is_log);
     let (early, expiries) = expiry_check::errors(&history, is_lease, LEASE_TTL);
@@ -112,7 +119,8 @@ fn summary(history: &History) -> String {
     )
 }
 
-async fn faults_and_load(root: &Path, torture: &Torture, recorder: &Recorder) {
+/// Returns the nodes that ran until the end.
+async fn faults_and_load(root: &Path, torture: &Torture, recorder: &Recorder) -> Vec<NodeConfig> {
     let names = names();
     let links =
         torture.links.then(|| Links::create(&names).expect("the machine supports namespaces"));
@@ -168,19 +176,30 @@ async fn faults_and_load(root: &Path, torture: &Torture, recorder: &Recorder) {
         flush_and_crash(&client, endpoints, &mut nemesis.nodes).await;
     }
     client.close().await;
-    nemesis.close().await.stop().await;
+    nemesis.close().await.stop().await
 }
 
 /// No key may return after a flush. The history has ended before.
 async fn flush_and_crash(client: &Client, endpoints: Endpoints, nodes: &mut Nodes) {
+    // A node keeps trying a write after its client has given up, so that write could still follow
+    // the flush. A crash ends these attempts.
+    crash_all(client, nodes).await;
     let protocol = TextProtocol::Redis { password: TOKEN };
     let mut redis = TextClient::new(protocol, endpoints.redis, TIMEOUT);
     wait_until("a flush succeeds", async || redis.flush().await.then_some(())).await;
-    let running = nodes.crash_all();
-    for node in running {
+    crash_all(client, nodes).await;
+    let (items, _) = wait_until("all groups serve", async || client.scan("", 10).await.ok()).await;
+    let keys: Vec<_> = items.into_iter().map(|(key, _)| key).collect();
+    assert!(keys.is_empty(), "these keys exist after a flush and a crash: {keys:?}");
+    let count = wait_until("all groups count", async || client.count().await.ok()).await;
+    assert_eq!(count, 0, "the store counts keys that it does not list");
+}
+
+/// Kills all nodes, and waits until they are back.
+async fn crash_all(client: &Client, nodes: &mut Nodes) {
+    for node in nodes.crash_all() {
         wait_until("the node is back", async || client.status(node.id, STATUS_TIMEOUT).await).await;
     }
-    assert_eq!(wait_until("all groups serve", async || client.count().await.ok()).await, 0);
 }
 
 fn names() -> Vec<String> {
