@@ -12,7 +12,7 @@ use super::small_disk::SmallDisk;
 use super::text_client::{TextClient, TextProtocol};
 use super::{append_check, expiry_check};
 use crate::recorder::{Recorder, RecordingClient, find_violation};
-use crate::sandbox::{Sandbox, TIMEOUT};
+use crate::sandbox::{Sandbox, TIMEOUT, text};
 use server::client::{Client, ClientError};
 use server::{
     ClusterConfig, Engine, GrpcConfig, NodeConfig, NodeRole, ServiceStatus, Status, StorageConfig,
@@ -88,12 +88,6 @@ pub fn run(sandbox: &Sandbox, torture: &Torture) -> (Evidence, Vec<String>) {
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
     let stopped = runtime.block_on(faults_and_load(&sandbox.root, torture, &evidence.recorder));
-    if torture.bug.is_none() {
-        // Clients mostly see leaders. This compares the rows of every replica with its totals.
-        for node in stopped {
-            sandbox.run_ok(&["inspect", node.dir.to_str().unwrap()]);
-        }
-    }
     let history = evidence.history();
     let mut errors = append_check::errors(&history, is_log);
     let (early, expiries) = expiry_check::errors(&history, is_lease, LEASE_TTL);
@@ -103,7 +97,18 @@ pub fn run(sandbox: &Sandbox, torture: &Torture) -> (Evidence, Vec<String>) {
     let start = Instant::now();
     errors.extend(find_violation(&history));
     println!("checked the history in {:?}", start.elapsed());
+    if torture.bug.is_none() {
+        errors.extend(stopped.iter().filter_map(|node| inspection_error(sandbox, node)));
+    }
     (evidence, errors)
+}
+
+/// Clients mostly see leaders, so this checks each node by itself. Among other things, the rows of
+/// its last checkpoint must match their totals.
+fn inspection_error(sandbox: &Sandbox, node: &NodeConfig) -> Option<String> {
+    let output = sandbox.run(&["inspect", node.dir.to_str().unwrap()]);
+    let report = text(&output.stdout) + &text(&output.stderr);
+    (!output.status.success()).then(|| format!("{} fails its inspection: {report}", node.name))
 }
 
 fn summary(history: &History) -> String {
