@@ -34,6 +34,10 @@ impl CourseMutant {
         format!("{}: {}", self.mutant.file, self.mutant.change)
     }
 
+    fn solution(&self) -> &str {
+        self.mutant.file.split('/').next().unwrap_or_default()
+    }
+
     /// Whether the name contains the pattern. `$` is the end of the name.
     fn matches(&self, pattern: &str) -> bool {
         (self.name() + "$").contains(pattern)
@@ -127,14 +131,15 @@ fn grade_all(
     choice: &CourseChoice<'_>,
 ) -> Result<Vec<(CourseMutant, Marks)>> {
     let mut digests = BTreeMap::new();
-    for (solution, ..) in program::SOLUTIONS {
+    // A solution without mutants may lack the part: the second one has no lab 1.
+    for solution in mutants.iter().map(|it| it.solution()).collect::<BTreeSet<_>>() {
         let digest = grade(program, [solution, part, choice.seeds], 0)?
             .map_err(|how| format!("the {solution} solution fails without a mutant: {how}"))?;
         digests.insert(solution, digest);
     }
     let graded = Mutex::new(Vec::new());
     in_parallel(choice.jobs, mutants, |_, &it| {
-        let solution = it.mutant.file.split('/').next().unwrap_or_default();
+        let solution = it.solution();
         let marks = match grade(program, [solution, part, choice.seeds], it.mutant.number)? {
             Ok(digest) if digest == digests[solution] => Marks::FullWithSameRuns,
             Ok(_) => Marks::FullWithOtherRuns,
