@@ -42,7 +42,7 @@ pub enum Survival {
 impl MutantNotes {
     pub fn load(root: &Path) -> Result<MutantNotes> {
         let mut all = MutantNotes::default();
-        for lab in 2..=5 {
+        for lab in 1..=5 {
             let file = format!("docs/internals/course-mutants/lab-{lab}.toml");
             let notes: MutantNotes = toml::from_str(&strip::read(&root.join(&file))?)
                 .map_err(|why| format!("{file}: {why}"))?;
