@@ -1,6 +1,8 @@
 //! The file of a backup in both stores: links, modes, pipes, overlapping runs and interruptions.
 
 use crate::sandbox::{Sandbox, args, has_tool, wait_until};
+use server::client::Client;
+use server::internal::fullest_neighbor;
 
 /// What holds for `$store backup` and `$store restore`, on a store in `data` that has the key `k`.
 const FILES_AND_PIPES: &str = r#"
@@ -53,6 +55,23 @@ fn the_backup_of_a_cluster_follows_links_and_fits_into_pipelines() {
              done",
         );
     }
+}
+
+#[test]
+fn a_backup_knows_the_disk_of_a_node_that_has_just_started() {
+    let mut sandbox = Sandbox::new("backup-new-neighbor");
+    let up = sandbox.start_cluster(&args("cluster up --dir data --groups 1 --replicas 1"), "up");
+    sandbox.stop(up, "-TERM");
+    sandbox.run_ok(&args("cluster restart m1 --dir data"));
+    // This runtime works only within `block_on`, so the client learns nothing in the background.
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let endpoints = [endpoint(&sandbox)];
+    let client = runtime.block_on(Client::connect(&endpoints, Default::default())).unwrap();
+    assert_eq!(client.find("g1-1").unwrap().data_dir, "");
+
+    sandbox.run_ok(&args("cluster restart g1-1 --dir data"));
+    let neighbor = runtime.block_on(fullest_neighbor(&client, &sandbox.root));
+    assert_eq!(neighbor.map(|(name, _)| name).as_deref(), Some("g1-1"));
 }
 
 #[test]

@@ -69,9 +69,14 @@ pub(super) fn count(summary: &mut Summary, keys: &[SavedKey]) {
 
 impl BackupWriter {
     /// Begins the `draft` of a backup of the client's cluster. Later errors name `path`.
-    pub fn create(client: &Client, draft: &Path, path: &Path) -> Result<BackupWriter, BackupError> {
+    pub async fn create(
+        client: &Client,
+        draft: &Path,
+        path: &Path,
+    ) -> Result<BackupWriter, BackupError> {
         let writer = BackupWriter::with_header(draft, format!("{HEADER}{FORMAT}"))?;
-        let neighbor = neighbors(client, draft).first().map(|it| (it.name.clone(), disk_of(it)));
+        let neighbors = neighbors(client, draft).await;
+        let neighbor = neighbors.first().map(|it| (it.name.clone(), disk_of(it)));
         Ok(BackupWriter { path: path.into(), neighbor, ..writer })
     }
 

@@ -11,7 +11,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// The time for a node to report its free space.
+/// The time for a node to report its directory or its free space.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The directory with a node's log and state. It may be a link to another file system.
@@ -19,7 +19,8 @@ pub(super) fn disk_of(node: &NodeInfo) -> PathBuf {
     Path::new(&node.data_dir).join(DISK)
 }
 
-pub(super) fn neighbors(client: &Client, file: &Path) -> Vec<NodeInfo> {
+pub(super) async fn neighbors(client: &Client, file: &Path) -> Vec<NodeInfo> {
+    client.refresh_registry(REPLY_TIMEOUT).await;
     let device = |path: &Path| path.metadata().ok().map(|it| it.dev());
     let is_neighbor = |node: &NodeInfo| {
         let dir = Path::new(&node.data_dir);
@@ -34,7 +35,7 @@ pub(super) fn neighbors(client: &Client, file: &Path) -> Vec<NodeInfo> {
 /// Of the nodes on the file system of `file`, the one with the least space for new data: its name,
 /// and the bytes that still fit.
 pub async fn fullest_neighbor(client: &Client, file: &Path) -> Option<(String, u64)> {
-    let mut nodes = neighbors(client, file);
+    let mut nodes = neighbors(client, file).await;
     nodes.retain(|node| node.role != NodeRole::Controller);
     let ids = Vec::from_iter(nodes.iter().map(|node| node.id));
     let space = ask_for_rooms(&ClusterAccess::env(client), ids, REPLY_TIMEOUT).await;

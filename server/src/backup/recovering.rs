@@ -35,7 +35,7 @@ pub fn save_survivors<'a>(
         };
         // The error `None` discards the draft.
         let save = |draft: PathBuf| async move {
-            let mut writer = BackupWriter::create(client, &draft, path)?;
+            let mut writer = BackupWriter::create(client, &draft, path).await?;
             let report =
                 client.procedures().recover(&mut writer, site).await.map_err(BackupError::from)?;
             let report = report.ok_or(None)?;

@@ -49,8 +49,8 @@ impl<'a> BackupJob<'a> {
     fn run(self, path: &'a Path) -> BoxFuture<'a, Result<Coverage, BackupError>> {
         Box::pin(async move {
             let save = |draft: PathBuf| async move {
-                let coverage =
-                    self.save_shards(BackupWriter::create(self.client, &draft, path)?).await?;
+                let writer = BackupWriter::create(self.client, &draft, path).await?;
+                let coverage = self.save_shards(writer).await?;
                 let replaces_complete = || BackupReader::finds_complete(path);
                 if !coverage.missing.is_empty() && replaces_complete() {
                     let problem =

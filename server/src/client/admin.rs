@@ -47,6 +47,16 @@ impl Client {
         self.registry.learn(&self.host, NodeInfo::all_from_config(config));
     }
 
+    /// Merges the registries of all nodes that reply in time. A node's new entry takes seconds to
+    /// spread, so the node through which this client has connected may still lack it.
+    pub(crate) async fn refresh_registry(&self, timeout: Duration) {
+        for (_, reply) in self.ask_all(AdminRequest::Registry(Vec::new()), timeout).await {
+            if let Some(AdminReply::Registry(theirs)) = reply {
+                self.registry.learn(&self.host, theirs);
+            }
+        }
+    }
+
     /// Sends the registry to all nodes. Returns true if every node that replied in time now knows
     /// all nodes in the registry, and which of them are removed.
     pub async fn publish_registry(&self, timeout: Duration) -> bool {
