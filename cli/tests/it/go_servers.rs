@@ -103,6 +103,21 @@ fn a_mistake_in_the_description_or_the_client_gets_one_line() {
     }
 }
 
+/// It reports its settings as Go 1.19 does, and fails at everything else.
+const OLD_GO: &str = r#"#!/bin/sh
+test "$1 $2" = "env -json" && echo '{"GOVERSION": "go1.19.8", "GOFLAGS": "", "GOMOD": "",
+    "GOWORK": "", "GOMODCACHE": "/go/pkg/mod", "GOROOT": "/usr/lib/go-1.19"}'
+"#;
+
+#[test]
+fn a_go_that_is_too_old_gets_one_line() {
+    let Some(home) = copy_of_store() else { return };
+    std::fs::write(home.path().join("old"), OLD_GO).unwrap();
+    let line = "install old go && PATH=$PWD \"$0\" run --system 'my store'";
+    let error = shell(home.path(), line, 2);
+    assert!(error.contains("install Go 1.21 or later") && error.lines().count() == 1, "{error}");
+}
+
 const SERVER_WITH_BUSY_LOOP: &str = r#"package main
 import ("os"; "sync"; "time")
 func main() {

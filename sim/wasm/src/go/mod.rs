@@ -91,13 +91,7 @@ impl GoBuild {
     }
 
     fn output(&self, go: &mut Command) -> Result<Output, String> {
-        let output = go.output().map_err(|why| format!("cannot run `go`: {why}; {ADVICE}"))?;
-        let errors = String::from_utf8_lossy(&output.stderr);
-        if errors.contains("unsupported GOOS/GOARCH") || errors.starts_with("flag provided but not")
-        {
-            return Err(format!("this `go` cannot build for WASI; {ADVICE}"));
-        }
-        Ok(output)
+        go.output().map_err(|why| format!("cannot run `go`: {why}; {ADVICE}"))
     }
 
     fn run_with(&self, flags: &[&str]) -> Result<Vec<u8>, String> {

@@ -1,6 +1,6 @@
 //! The user's installation of Go, and the user's settings for it.
 
-use super::{GoBuild, succeeded};
+use super::{ADVICE, GoBuild, succeeded};
 use crate::cache;
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 pub(super) type ReplacedTexts = BTreeMap<PathBuf, Option<String>>;
 
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
 pub(super) struct Toolchain {
     pub(super) goroot: PathBuf,
@@ -16,9 +16,20 @@ pub(super) struct Toolchain {
     pub(super) gomod: PathBuf,
     pub(super) gowork: PathBuf,
     goflags: String,
+    /// Empty before Go 1.16.
+    goversion: String,
 }
 
 impl Toolchain {
+    /// Go 1.21 added this target. A development build has no release number, and is accepted.
+    fn supports_wasi(&self) -> bool {
+        let Some(rest) = self.goversion.strip_prefix("go1.") else {
+            return !self.goversion.is_empty();
+        };
+        let minor = rest.split(|it: char| !it.is_ascii_digit()).next();
+        minor.and_then(|it| it.parse::<u32>().ok()).is_none_or(|minor| minor >= 21)
+    }
+
     /// The value of a flag in `GOFLAGS`. The same flag on the command line would replace it.
     pub(super) fn flag(&self, name: &str) -> Option<&str> {
         let (mut rest, mut value) = (self.goflags.trim(), None);
@@ -51,10 +62,18 @@ impl Toolchain {
 
 impl GoBuild {
     pub(super) fn toolchain(&self) -> Result<Toolchain, String> {
-        let names = ["GOROOT", "GOMODCACHE", "GOMOD", "GOWORK", "GOFLAGS"];
-        let settings = self.output(self.go()?.args(["env", "-json"]).args(names))?;
+        let names = ["GOROOT", "GOMODCACHE", "GOMOD", "GOWORK", "GOFLAGS", "GOVERSION"];
+        let mut go = self.go()?;
+        // An old Go does not even report its version for a target that it lacks.
+        go.env_remove("GOOS").env_remove("GOARCH");
+        let settings = self.output(go.args(["env", "-json"]).args(names))?;
         let settings = succeeded(settings).map_err(|why| self.refusal(why.trim()))?;
-        serde_json::from_slice(&settings).map_err(|why| self.refusal(why))
+        let toolchain: Toolchain =
+            serde_json::from_slice(&settings).map_err(|why| self.refusal(why))?;
+        if !toolchain.supports_wasi() {
+            return Err(format!("this `go` cannot build for WASI; {ADVICE}"));
+        }
+        Ok(toolchain)
     }
 
     /// The user's overlay and this one, by absolute paths. `None`: the file is absent, or no text.
@@ -134,8 +153,20 @@ impl GoBuild {
 #[test]
 fn the_last_value_of_a_flag_counts_and_may_have_spaces() {
     let goflags = "-tags=a  '-ldflags=-X a.b=c -s' --tags=b,c -trimpath".into();
-    let (goroot, gomodcache, gomod, gowork) = Default::default();
-    let toolchain = Toolchain { goroot, gomodcache, gomod, gowork, goflags };
+    let toolchain = Toolchain { goflags, ..Toolchain::default() };
     assert_eq!((toolchain.flag("ldflags"), toolchain.flag("overlay")), (Some("-X a.b=c -s"), None));
     assert_eq!(toolchain.tags_with("d"), "-tags=b,c,d");
+}
+
+#[test]
+fn only_releases_before_1_21_lack_wasi() {
+    let supports_wasi = |version: &str| {
+        Toolchain { goversion: version.into(), ..Toolchain::default() }.supports_wasi()
+    };
+    for old in ["", "go1.19.8", "go1.20", "go1.20rc3", "go1.18 gccgo (Debian 12.2.0-14) 12.2.0"] {
+        assert!(!supports_wasi(old), "{old}");
+    }
+    for new in ["go1.21rc2", "go1.26.3 X:nodwarf5", "go1.100", "devel go1.27-a1b2c3", "go2"] {
+        assert!(supports_wasi(new), "{new}");
+    }
 }
