@@ -27,7 +27,8 @@ for library in raft-rs openraft openraft-0.10; do
     echo "$plan: $expected"
   done
   said=$("$lab" hunt --seeds 3 --known-from "$library/known.txt" --check-determinism \
-    --hang-after 900 --no-save --quiet --marks | tee /dev/stderr)
+    --hang-after 900 --no-save --quiet --marks) || { echo "$said"; exit 1; }
+  echo "$said"
   if [[ $said == *"no no-op"* ]]; then
     echo "error: $library has a no-op, so no demand may be waived for the lack of one" >&2
     exit 1
