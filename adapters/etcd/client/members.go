@@ -10,28 +10,40 @@ import (
 	"go.etcd.io/etcd/etcdserver/api/v3rpc/rpctypes"
 )
 
-func peerURL(host string) string { return "http://" + host + ":2380" }
-
-func (c *Client) RemoveMember(ctx context.Context, host, _ string) (string, error) {
+// memberID looks for the host in the cluster's current list of members.
+func (c *Client) memberID(ctx context.Context, host string) (id uint64, listed bool, err error) {
 	// A member answers with its own list, which is current after a linearizable read.
-	other, err := member(c.hosts[0], c.hosts)
-	if err == nil {
-		_, _, err = other.Get(ctx, "k0")
+	if _, _, err := c.Get(ctx, "k0"); err != nil {
+		return 0, false, err
 	}
+	list, err := c.etcd.MemberList(ctx)
 	if err != nil {
-		return "", err
-	}
-	list, err := other.etcd.MemberList(ctx)
-	if err != nil {
-		return "", err
+		return 0, false, err
 	}
 	for _, it := range list.Members {
 		if it.PeerURLs[0] == peerURL(host) {
-			_, err := other.etcd.MemberRemove(ctx, it.ID)
-			return fmt.Sprintf("removed %x", it.ID), err
+			return it.ID, true, nil
 		}
 	}
-	return "removed already", nil
+	return 0, false, nil
+}
+
+func peerURL(host string) string { return "http://" + host + ":2380" }
+
+func (c *Client) RemoveMember(ctx context.Context, host, _ string) (string, error) {
+	other, err := member(c.hosts[0], c.hosts)
+	if err != nil {
+		return "", err
+	}
+	id, listed, err := other.memberID(ctx, host)
+	if err != nil {
+		return "", err
+	}
+	if !listed {
+		return "removed already", nil
+	}
+	_, err = other.etcd.MemberRemove(ctx, id)
+	return fmt.Sprintf("removed %x", id), err
 }
 
 func (c *Client) AddMember(ctx context.Context, host, _ string) (string, error) {
@@ -41,6 +53,13 @@ func (c *Client) AddMember(ctx context.Context, host, _ string) (string, error) 
 	}
 	if errors.Is(err, rpctypes.ErrPeerURLExist) {
 		return "added already", nil
+	}
+	// An attempt that timed out may have added the member. etcd then counts it as not started, and
+	// refuses the next attempt before it compares the URLs.
+	if errors.Is(err, rpctypes.ErrMemberNotEnoughStarted) {
+		if _, listed, _ := other.memberID(ctx, host); listed {
+			return "added already", nil
+		}
 	}
 	return "added", err
 }
