@@ -10,7 +10,7 @@ if [ ! -f "${1-}/server/go.mod" ]; then
 fi
 package=$(mktemp -d "$(cd "$1" && pwd -P)/server/controlsXXXXXX")
 trap 'rm -r "$package"' EXIT
-cp "$here/findings_test.go" "$package"
+cp "$here"/*_test.go "$package"
 sed -e 's|"go.etcd.io/etcd/clientv3"|clientv3 "go.etcd.io/etcd/client/v3"|' \
   -e 's|etcd/embed|etcd/server/v3/embed|' "$here/../controls/member_test.go" > "$package/member_test.go"
 cd "$package"
