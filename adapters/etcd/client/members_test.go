@@ -9,23 +9,30 @@ import (
 	pb "go.etcd.io/etcd/etcdserver/etcdserverpb"
 )
 
-// A refusingCluster has one member, and answers every MemberAdd with an error.
+// A refusingCluster answers every MemberAdd with an error. It lists s2 as its only member until a
+// read makes it current, and then the host.
 type refusingCluster struct {
 	clientv3.Cluster
 	clientv3.KV
 	host    string
 	refusal error
+	current bool
 }
 
-func (refusingCluster) Get(context.Context, string, ...clientv3.OpOption) (*clientv3.GetResponse, error) {
+func (c *refusingCluster) Get(context.Context, string, ...clientv3.OpOption) (*clientv3.GetResponse, error) {
+	c.current = true
 	return &clientv3.GetResponse{Header: &pb.ResponseHeader{Revision: history.newest()}}, nil
 }
 
-func (c refusingCluster) MemberList(context.Context) (*clientv3.MemberListResponse, error) {
-	return &clientv3.MemberListResponse{Members: []*pb.Member{{PeerURLs: []string{peerURL(c.host)}}}}, nil
+func (c *refusingCluster) MemberList(context.Context) (*clientv3.MemberListResponse, error) {
+	host := "s2"
+	if c.current {
+		host = c.host
+	}
+	return &clientv3.MemberListResponse{Members: []*pb.Member{{PeerURLs: []string{peerURL(host)}}}}, nil
 }
 
-func (c refusingCluster) MemberAdd(context.Context, []string) (*clientv3.MemberAddResponse, error) {
+func (c *refusingCluster) MemberAdd(context.Context, []string) (*clientv3.MemberAddResponse, error) {
 	return nil, c.refusal
 }
 
@@ -39,7 +46,7 @@ func TestAddMemberSucceedsOnlyIfAnEarlierAttemptHas(t *testing.T) {
 		{"s3", rpctypes.ErrMemberNotEnoughStarted, rpctypes.ErrMemberNotEnoughStarted},
 		{"s3", rpctypes.ErrTimeout, rpctypes.ErrTimeout},
 	} {
-		cluster := refusingCluster{host: it.listed, refusal: it.refusal}
+		cluster := &refusingCluster{host: it.listed, refusal: it.refusal}
 		c := &Client{etcd: &clientv3.Client{Cluster: cluster, KV: cluster}, hosts: []string{"s1"}}
 		pinned.Store("s1", c)
 		if _, err := c.AddMember(context.Background(), "s2", ""); err != it.wanted {

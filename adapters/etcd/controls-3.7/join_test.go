@@ -35,37 +35,44 @@ func (m *member) id() uint64 { return uint64(m.etcd.Server.MemberID()) }
 
 // A process is a member that runs as the etcd program, with its log in a file.
 type process struct {
-	*exec.Cmd
-	ctx context.Context
-	log string
+	// running ends with the process, or at the test's deadline.
+	running context.Context
+	log     string
 }
 
 // join starts a stopped member as a process that joins the existing cluster.
 func (m *member) join(t *testing.T) *process {
 	log := must(os.Create(filepath.Join(t.TempDir(), "log")))
 	defer log.Close()
-	p := &process{exec.Command(must(os.Executable())), m.ctx, log.Name()}
+	command := exec.Command(must(os.Executable()))
 	client := m.Endpoints()[0]
-	p.Args = []string{"etcd", "--name", m.config.Name, "--data-dir", m.config.Dir,
+	command.Args = []string{"etcd", "--name", m.config.Name, "--data-dir", m.config.Dir,
 		"--listen-peer-urls", m.peerURL(), "--initial-advertise-peer-urls", m.peerURL(),
 		"--listen-client-urls", client, "--advertise-client-urls", client,
 		"--initial-cluster", m.config.InitialCluster, "--initial-cluster-state", "existing"}
-	p.Stderr = log
-	check(p.Start())
+	command.Stderr = log
+	check(command.Start())
+	running, end := context.WithCancelCause(m.ctx)
+	go func() { end(command.Wait()) }()
 	t.Cleanup(func() {
-		// Both calls fail if the process has ended and the test has waited for it.
-		_ = p.Process.Kill()
-		_ = p.Wait()
+		// This fails if the process has ended already.
+		_ = command.Process.Kill()
+		<-running.Done()
 	})
-	return p
+	return &process{running, log.Name()}
 }
 
 // await returns when the process has logged the text.
 func (p *process) await(t *testing.T, text string) {
 	t.Helper()
-	for !strings.Contains(string(must(os.ReadFile(p.log))), text) {
-		if p.ctx.Err() != nil {
-			t.Fatalf("the member does not log %s, but:\n%.20000s", text, must(os.ReadFile(p.log)))
+	for {
+		end := context.Cause(p.running)
+		log := string(must(os.ReadFile(p.log)))
+		if strings.Contains(log, text) {
+			return
+		}
+		if end != nil {
+			t.Fatalf("the member does not log %s (%v), but:\n%.20000s", text, end, log)
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
@@ -91,9 +98,9 @@ func whenHealthy[T any](change func() (T, error)) T {
 func clusterInURLOrder(t *testing.T) (first, second, third *member) {
 	members := newCluster(t, 3)
 	slices.SortFunc(members, func(a, b *member) int { return strings.Compare(a.peerURL(), b.peerURL()) })
-	// The leader must stay in office on a busy machine.
+	// The leader must stay in office while a process starts, even without a quorum.
 	for _, m := range members {
-		m.config.ElectionMs = 2000
+		m.config.ElectionMs = 5000
 		m.stop()
 		m.start()
 	}
@@ -128,17 +135,21 @@ func TestReplacementTakesRemovedID(t *testing.T) {
 	leader, follower, m := clusterInURLOrder(t)
 	removed, added, catchUp := replace(t, m, leader, follower)
 
+	// The follower would report the ID as removed, which can stop the member before it panics.
+	follower.stop()
 	p := m.join(t)
 	p.await(t, "is out of range [lastIndex(0)]")
-	expect(t, "the end of the process", fmt.Sprint(p.Wait()), "exit status 2")
+	<-p.running.Done()
+	expect(t, "the end of the process", context.Cause(p.running).Error(), "exit status 2")
 
 	// The member has stored the removed ID, so a restart does not help once the leader is current.
 	catchUp()
+	follower.start()
 	must(leader.Get(m.ctx, "key"))
 	m.join(t).await(t, refusal(removed, added))
 }
 
-// This control differs from the test above only in the peer that the new member asks first.
+// In this control the leader lags as well, but the new member asks the follower first.
 func TestReplacementJoinsThroughCurrentPeer(t *testing.T) {
 	follower, leader, m := clusterInURLOrder(t)
 	removed, added, catchUp := replace(t, m, leader, follower)
