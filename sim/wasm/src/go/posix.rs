@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 const ADDED: &[(&str, &str)] = &[
     ("syscall/shardlab.go", include_str!("../../posix/syscall.go.in")),
     ("syscall/shardlab_calls.go", include_str!("../../posix/calls.go.in")),
+    ("syscall/shardlab_dirent.go", include_str!("../../posix/dirent.go.in")),
     ("syscall/shardlab_metadata.go", include_str!("../../posix/metadata.go.in")),
     ("syscall/shardlab_mmap.go", include_str!("../../posix/mmap.go.in")),
     ("os/signal/shardlab.go", include_str!("../../posix/signal.go.in")),
@@ -24,6 +25,7 @@ const ADDED: &[(&str, &str)] = &[
 const OPTIONS_SUCCEED: Patch =
     ("return syscall.ENOPROTOOPT", "_ = syscall.ENOPROTOOPT; return nil");
 const OWN_KEEP_ALIVE: Patch = ("func setKeepAlive", "func wasiSetKeepAlive");
+const WASI_DIRENT: Patch = ("syscall.Dirent{}", "syscall.ShardlabDirent{}");
 
 const PATCHES: &[(&str, &[Patch])] = &[
     // Go's own loop that waits for signals would never let the program rest.
@@ -43,6 +45,10 @@ const PATCHES: &[(&str, &[Patch])] = &[
             ("type Signal uint8", "type Signal int"),
             ("type SysProcAttr struct", "type _ struct"),
             ("type Rusage struct", "type _ struct"),
+            ("type Dirent struct", "type ShardlabDirent struct"),
+            ("Dirent{}.Namlen", "ShardlabDirent{}.Namlen"),
+            ("func direntReclen(", "func _("),
+            ("func direntNamlen(", "func _("),
             ("func Getpid(", "func _("),
             ("func Getrlimit(", "func _("),
             ("func Umask(", "func _("),
@@ -94,6 +100,9 @@ const PATCHES: &[(&str, &[Patch])] = &[
         &[OPTIONS_SUCCEED, OWN_KEEP_ALIVE, ("func setLinger(", "func wasiSetLinger(")],
     ),
     ("net/tcpsockopt_stub.go", &[OPTIONS_SUCCEED, OWN_KEEP_ALIVE]),
+    ("internal/poll/fd_wasip1.go", &[WASI_DIRENT]),
+    ("os/dir_unix.go", &[WASI_DIRENT]),
+    ("os/dirent_wasip1.go", &[WASI_DIRENT]),
     ("os/file_open_wasip1.go", &[]),
     (
         "os/stat_wasip1.go",

@@ -183,14 +183,18 @@ fn what_cannot_build_gets_one_line_with_its_true_cause() {
         root.path(),
         &[
             ("go.mod", "module node\n\ngo 1.21\n"),
-            ("main.go", "package main\nfunc main() { work() }"),
+            ("main.go", "package main\nimport _ \"node/hash\"\nfunc main() { work() }"),
+            // This package is never the cause, although its files for Linux would not build.
+            ("hash/all.go", "package hash"),
+            ("hash/sum_amd64.go", "package hash\nfunc sum()"),
+            ("hash/sum_amd64.s", ""),
         ],
     );
     for (source, why) in [
         ("import \"C\"\nfunc work() {}", "`node` needs cgo, which WASI lacks; leave it out"),
         (
-            "import \"syscall\"\nfunc work() { _ = syscall.Dirent{}.Reclen }",
-            "but not for WASI (syscall.Dirent{}.Reclen undefined",
+            "import \"syscall\"\nfunc work() { _ = syscall.Stat_t{}.X__unused }",
+            "but not for WASI (syscall.Stat_t{}.X__unused undefined",
         ),
         ("func work() { misspelt() }", "work.go:2:15: undefined: misspelt"),
     ] {

@@ -12,6 +12,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime"
+	"sort"
 	"strings"
 	"syscall"
 	"time"
@@ -284,6 +285,57 @@ func probeNumbers() {
 			syscall.Renameat(workingDirectory, "f", workingDirectory, "g/h"), content("g/h"))
 	})
 	try("relative-to-descriptor", func() any { return syscall.Mkdirat(fd(keep(os.Open("d"))), "g", 0o700) })
+	try("limits-by-number", func() any {
+		var old, now syscall.Rlimit
+		_, _, set := syscall.RawSyscall(
+			syscall.SYS_SETRLIMIT, syscall.RLIMIT_NOFILE, uintptr(unsafe.Pointer(&syscall.Rlimit{Cur: 900, Max: 1000})), 0)
+		_, _, swapped := syscall.RawSyscall6(syscall.SYS_PRLIMIT64, 0, syscall.RLIMIT_NOFILE,
+			uintptr(unsafe.Pointer(&syscall.Rlimit{Cur: 800, Max: 1000})), uintptr(unsafe.Pointer(&old)), 0, 0)
+		_, _, read := syscall.RawSyscall(syscall.SYS_GETRLIMIT, syscall.RLIMIT_NOFILE, uintptr(unsafe.Pointer(&now)), 0)
+		return all(set, swapped, read, old, now)
+	})
+	try("working-directory-by-number", func() any {
+		_, _, errno := syscall.Syscall(syscall.SYS_CHDIR, uintptr(text("d")), 0, 0)
+		defer os.Chdir("..")
+		path := make([]byte, 4096)
+		path = path[:must(syscall.Getcwd(path))]
+		return all(errno, strings.HasSuffix(string(path), "/d\x00"), errorOf(syscall.Getcwd(path[1:])))
+	})
+	try("truncate-by-number", func() any {
+		_, _, errno := syscall.Syscall(syscall.SYS_TRUNCATE, uintptr(text("f")), 2, 0)
+		return all(errno, content("f"))
+	})
+	try("time-by-number", func() any {
+		var now syscall.Timeval
+		_, _, errno := syscall.RawSyscall(syscall.SYS_GETTIMEOFDAY, uintptr(unsafe.Pointer(&now)), 0, 0)
+		return all(errno, time.Unix(now.Sec, 0).Year() > 2000)
+	})
+	try("process-exists-by-number", func() any {
+		return all(syscall.RawSyscall(syscall.SYS_KILL, uintptr(os.Getpid()), 0, 0))
+	})
+	try("directory-records", func() any {
+		for i := 1; i < 40; i++ {
+			check(os.WriteFile(strings.Repeat("n", 5*i), nil, 0o600))
+		}
+		directory, buffer := fd(keep(os.Open("."))), make([]byte, 1024)
+		var records []string
+		for {
+			size := must(syscall.Getdents(directory, buffer[:300]))
+			if size == 0 {
+				break
+			}
+			for at := 0; at < size; {
+				record := (*syscall.Dirent)(unsafe.Pointer(&buffer[at]))
+				_, _, names := syscall.ParseDirent(buffer[at:at+int(record.Reclen)], -1, nil)
+				records = append(records, fmt.Sprint(len(strings.Join(names, "")), record.Reclen, record.Type, record.Ino != 0))
+				at += int(record.Reclen)
+			}
+		}
+		sort.Strings(records)
+		must(syscall.Seek(directory, 0, io.SeekStart))
+		return all(records, errorOf(syscall.ReadDirent(directory, buffer[:8])),
+			must(syscall.ReadDirent(directory, buffer)) > 0, errorOf(syscall.ReadDirent(fd(open(os.O_RDONLY)), buffer)))
+	})
 	try("uname", func() any {
 		var names syscall.Utsname
 		return all(syscall.Uname(&names), names.Sysname[:6])
