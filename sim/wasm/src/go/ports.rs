@@ -26,6 +26,7 @@ struct GoPackage {
     go_files: Vec<String>,
     ignored_go_files: Vec<String>,
     cgo_files: Vec<String>,
+    s_files: Vec<String>,
     imports: Vec<String>,
     module: GoModule,
     error: Option<GoError>,
@@ -207,7 +208,7 @@ impl GoBuild {
         go.args([
             "-e",
             "-deps",
-            "-json=ImportPath,Dir,Standard,GoFiles,IgnoredGoFiles,CgoFiles,Imports,Module,Error",
+            "-json=ImportPath,Dir,Standard,GoFiles,IgnoredGoFiles,CgoFiles,SFiles,Imports,Module,Error",
         ]);
         let listed = self.output(go.args(flags).args(&self.package).envs(variables.to_vec()))?;
         if listed.stdout.is_empty() {
@@ -328,6 +329,8 @@ fn next_ports(
             && old.go_files != new.go_files
             && !ported.contains(*name)
     };
+    // Such a package would fail with its files for Linux, and get the blame for its importer.
+    let has_assembly = |name: &String| !linux[name].s_files.is_empty() && !name.ends_with(UNIX);
     let of = |it: &&GoPackage| {
         let imports = Vec::from_iter(it.imports.iter().filter(can_port).cloned());
         let is_named = |import: &&String| {
@@ -337,7 +340,7 @@ fn next_ports(
         match Vec::from_iter(imports.iter().filter(is_named).cloned()) {
             named if !named.is_empty() => named,
             _ if can_port(&&it.import_path) => vec![it.import_path.clone()],
-            _ => imports,
+            _ => imports.into_iter().filter(|it| !has_assembly(it)).collect(),
         }
     };
     failed.iter().flat_map(of).collect()
