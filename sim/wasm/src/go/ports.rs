@@ -329,8 +329,9 @@ fn next_ports(
             && old.go_files != new.go_files
             && !ported.contains(*name)
     };
-    // Such a package would fail with its files for Linux, and get the blame for its importer.
-    let has_assembly = |name: &String| !linux[name].s_files.is_empty() && !name.ends_with(UNIX);
+    // Linux's files of such a package would lack their assembly, and get the importer's blame.
+    let has_assembly =
+        |name: &String| linux[name].s_files != wasi[name].s_files && !name.ends_with(UNIX);
     let of = |it: &&GoPackage| {
         let imports = Vec::from_iter(it.imports.iter().filter(can_port).cloned());
         let is_named = |import: &&String| {

@@ -100,7 +100,10 @@ const PATCHES: &[(&str, &[Patch])] = &[
         &[OPTIONS_SUCCEED, OWN_KEEP_ALIVE, ("func setLinger(", "func wasiSetLinger(")],
     ),
     ("net/tcpsockopt_stub.go", &[OPTIONS_SUCCEED, OWN_KEEP_ALIVE]),
-    ("internal/poll/fd_wasip1.go", &[WASI_DIRENT]),
+    (
+        "internal/poll/fd_wasip1.go",
+        &[WASI_DIRENT, ("fd.Dircookie = 0", "fd.Dircookie = 0; syscall.Seek(fd.Sysfd, 0, 0)")],
+    ),
     ("os/dir_unix.go", &[WASI_DIRENT]),
     ("os/dirent_wasip1.go", &[WASI_DIRENT]),
     ("os/file_open_wasip1.go", &[]),

@@ -143,6 +143,26 @@ fn a_package_keeps_its_files_for_linux_although_another_one_cannot() {
 }
 
 #[test]
+fn a_library_with_an_empty_assembly_file_gets_the_method_that_it_has_for_linux() {
+    let Some(root) = directory() else { return };
+    let main = "package main\nimport disk \"example.org/library\"\n\
+                func main() { println(new(disk.File).Lock()) }";
+    let lock = "package library\nfunc (File) Lock() string { return \"only on Linux\" }";
+    write(
+        root.path(),
+        &[
+            ("go.mod", &format!("{MANIFEST}replace example.org/library => ./library\n")),
+            ("main.go", main),
+            ("library/go.mod", LIBRARY[0].1),
+            ("library/all.go", "package library\ntype File struct{}"),
+            ("library/empty.s", ""),
+            ("library/lock_linux.go", lock),
+        ],
+    );
+    assert!(built(root.path(), &[]).unwrap().contains("only on Linux"));
+}
+
+#[test]
 fn each_name_that_syscall_exports_on_linux_compiles() {
     let Some(root) = directory() else { return };
     let mut go = Command::new("go");

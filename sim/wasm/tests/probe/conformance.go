@@ -237,7 +237,9 @@ func probeProcess() {
 		check(syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit))
 		return syscall.Setrlimit(syscall.RLIMIT_NOFILE, &limit)
 	})
-	try("other-limits", func() any { return syscall.Getrlimit(syscall.RLIMIT_CPU, &limit) })
+	try("other-limits", func() any {
+		return all(syscall.Getrlimit(syscall.RLIMIT_CPU, &limit), syscall.Getrlimit(99, &limit))
+	})
 	try("no-core-files", func() any {
 		err := syscall.Setrlimit(syscall.RLIMIT_CORE, new(syscall.Rlimit))
 		check(syscall.Getrlimit(syscall.RLIMIT_CORE, &limit))
@@ -335,6 +337,12 @@ func probeNumbers() {
 		must(syscall.Seek(directory, 0, io.SeekStart))
 		return all(records, errorOf(syscall.ReadDirent(directory, buffer[:8])),
 			must(syscall.ReadDirent(directory, buffer)) > 0, errorOf(syscall.ReadDirent(fd(open(os.O_RDONLY)), buffer)))
+	})
+	try("rewound-directory", func() any {
+		directory, buffer := keep(os.Open("d")), make([]byte, 1024)
+		first := must(syscall.ReadDirent(fd(directory), buffer))
+		must(directory.Seek(0, io.SeekStart))
+		return all(first, must(syscall.ReadDirent(fd(directory), buffer)))
 	})
 	try("uname", func() any {
 		var names syscall.Utsname
