@@ -136,7 +136,8 @@ impl GoBuild {
         unpatched: fn(GoBuild, String) -> Result<GoBuild, String>,
     ) -> Result<GoBuild, String> {
         let (native, toolchain) = (self.clone(), self.patchable_toolchain()?);
-        let PatchedLibrary { files, added_functions } = match posix::patched(&toolchain.goroot) {
+        let library = posix::patched(&toolchain.goroot, self.reads_wasi_directories());
+        let PatchedLibrary { files, added_functions } = match library {
             Ok(library) => library,
             Err(why) => return unpatched(self, why),
         };
@@ -179,6 +180,15 @@ impl GoBuild {
             );
         }
         Ok(best.build)
+    }
+
+    /// Whether the program calls `syscall.ReadDir`, which returns entries in the layout of WASI.
+    fn reads_wasi_directories(&self) -> bool {
+        // If the packages cannot be listed, the build will say why.
+        let packages = self.packages(&[], &[]).unwrap_or_default();
+        let own = packages.values().filter(|it| !it.standard);
+        let mut files = own.flat_map(|it| it.go_files.iter().map(|name| it.dir.join(name)));
+        files.any(|it| std::fs::read_to_string(it).is_ok_and(|it| it.contains("syscall.ReadDir(")))
     }
 
     /// Ports these packages, and then those that fail. Also returns a package that fails even so.

@@ -11,7 +11,6 @@ use std::path::{Path, PathBuf};
 const ADDED: &[(&str, &str)] = &[
     ("syscall/shardlab.go", include_str!("../../posix/syscall.go.in")),
     ("syscall/shardlab_calls.go", include_str!("../../posix/calls.go.in")),
-    ("syscall/shardlab_dirent.go", include_str!("../../posix/dirent.go.in")),
     ("syscall/shardlab_metadata.go", include_str!("../../posix/metadata.go.in")),
     ("syscall/shardlab_mmap.go", include_str!("../../posix/mmap.go.in")),
     ("os/signal/shardlab.go", include_str!("../../posix/signal.go.in")),
@@ -25,7 +24,6 @@ const ADDED: &[(&str, &str)] = &[
 const OPTIONS_SUCCEED: Patch =
     ("return syscall.ENOPROTOOPT", "_ = syscall.ENOPROTOOPT; return nil");
 const OWN_KEEP_ALIVE: Patch = ("func setKeepAlive", "func wasiSetKeepAlive");
-const WASI_DIRENT: Patch = ("syscall.Dirent{}", "syscall.ShardlabDirent{}");
 
 const PATCHES: &[(&str, &[Patch])] = &[
     // Go's own loop that waits for signals would never let the program rest.
@@ -45,10 +43,6 @@ const PATCHES: &[(&str, &[Patch])] = &[
             ("type Signal uint8", "type Signal int"),
             ("type SysProcAttr struct", "type _ struct"),
             ("type Rusage struct", "type _ struct"),
-            ("type Dirent struct", "type ShardlabDirent struct"),
-            ("Dirent{}.Namlen", "ShardlabDirent{}.Namlen"),
-            ("func direntReclen(", "func _("),
-            ("func direntNamlen(", "func _("),
             ("func Getpid(", "func _("),
             ("func Getrlimit(", "func _("),
             ("func Umask(", "func _("),
@@ -100,12 +94,6 @@ const PATCHES: &[(&str, &[Patch])] = &[
         &[OPTIONS_SUCCEED, OWN_KEEP_ALIVE, ("func setLinger(", "func wasiSetLinger(")],
     ),
     ("net/tcpsockopt_stub.go", &[OPTIONS_SUCCEED, OWN_KEEP_ALIVE]),
-    (
-        "internal/poll/fd_wasip1.go",
-        &[WASI_DIRENT, ("fd.Dircookie = 0", "fd.Dircookie = 0; syscall.Seek(fd.Sysfd, 0, 0)")],
-    ),
-    ("os/dir_unix.go", &[WASI_DIRENT]),
-    ("os/dirent_wasip1.go", &[WASI_DIRENT]),
     ("os/file_open_wasip1.go", &[]),
     (
         "os/stat_wasip1.go",
@@ -113,6 +101,27 @@ const PATCHES: &[(&str, &[Patch])] = &[
     ),
     ("os/pipe_wasm.go", &[("syscall.ENOSYS", "syscall.ShardlabUnsupported(\"os.Pipe\")")]),
     ("os/executable.go", &[("return executable()", "return shardlabExecutable()")]),
+];
+
+const WASI_DIRENT: Patch = ("syscall.Dirent{}", "syscall.ShardlabDirent{}");
+
+/// These give `syscall.Dirent` the layout of Linux, together with `dirent.go.in`.
+const DIRENT_PATCHES: &[(&str, &[Patch])] = &[
+    (
+        "syscall/syscall_wasip1.go",
+        &[
+            ("type Dirent struct", "type ShardlabDirent struct"),
+            ("Dirent{}.Namlen", "ShardlabDirent{}.Namlen"),
+            ("func direntReclen(", "func _("),
+            ("func direntNamlen(", "func _("),
+        ],
+    ),
+    (
+        "internal/poll/fd_wasip1.go",
+        &[WASI_DIRENT, ("fd.Dircookie = 0", "fd.Dircookie = 0; syscall.Seek(fd.Sysfd, 0, 0)")],
+    ),
+    ("os/dir_unix.go", &[WASI_DIRENT]),
+    ("os/dirent_wasip1.go", &[WASI_DIRENT]),
 ];
 
 /// These apply to any of the files above that has the anchor, which not every version of Go does.
@@ -146,13 +155,14 @@ pub(super) struct PatchedLibrary {
     pub(super) added_functions: BTreeSet<String>,
 }
 
-/// Patches the library in this root of Go.
+/// Patches the library in this root of Go. `syscall.Dirent` can only be that of WASI or of Linux.
 ///
 /// # Errors
 /// Which file does not fit.
-pub(super) fn patched(root: &Path) -> Result<PatchedLibrary, String> {
+pub(super) fn patched(root: &Path, keeps_wasi_dirent: bool) -> Result<PatchedLibrary, String> {
     let directory = root.join("src/syscall");
-    let mut files = apply(root, PATCHES.iter().copied())?;
+    let dirent_patches = if keeps_wasi_dirent { &[] } else { DIRENT_PATCHES };
+    let mut files = apply(root, PATCHES.iter().chain(dirent_patches).copied())?;
     for (path, text) in &mut files {
         for (anchor, replacement) in OPTIONAL_PATCHES {
             *text = text.replace(anchor, replacement);
@@ -162,6 +172,10 @@ pub(super) fn patched(root: &Path) -> Result<PatchedLibrary, String> {
         }
     }
     files.extend(ADDED.iter().map(|&(name, text)| (root.join("src").join(name), text.into())));
+    if !keeps_wasi_dirent {
+        let source = include_str!("../../posix/dirent.go.in");
+        files.insert(directory.join("shardlab_dirent.go"), source.into());
+    }
     let present = files.iter().filter(|(path, _)| path.starts_with(&directory));
     let api = LinuxApi::read(&directory, &String::from_iter(present.map(|it| &**it.1)));
     let api = api.map_err(|why| format!("cannot read its `syscall`: {why}"))?;
