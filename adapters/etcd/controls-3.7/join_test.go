@@ -83,7 +83,7 @@ func refusal(own, addressee uint64) string {
 	return fmt.Sprintf(`mismatch member","local-member-id":"%x","mismatch-member-id":"%x"`, own, addressee)
 }
 
-// whenHealthy repeats a change of members until the peers have been connected for long enough.
+// whenHealthy repeats a membership change until the peers have been connected for long enough.
 func whenHealthy[T any](change func() (T, error)) T {
 	for {
 		reply, err := change()
