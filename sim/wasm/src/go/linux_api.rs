@@ -3,6 +3,7 @@
 //! The declarations come from the user's own Go. Its sources are formatted by `gofmt`, so they can
 //! be read line by line.
 
+use super::names::identifier;
 use std::collections::BTreeSet;
 use std::path::Path;
 
@@ -98,11 +99,6 @@ fn name_of(declaration: &str) -> String {
         }
         _ => identifier(words[1]).into(),
     }
-}
-
-/// The identifier at the start of a text.
-pub(super) fn identifier(text: &str) -> &str {
-    text.split(|it: char| !it.is_alphanumeric() && it != '_').next().unwrap_or_default()
 }
 
 /// A function with the same signature, which reports its call and returns `ENOSYS` if it can.

@@ -3,6 +3,7 @@
 mod any_program;
 mod linux_api;
 mod memo;
+mod names;
 mod ports;
 mod posix;
 mod probes;

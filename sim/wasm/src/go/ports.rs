@@ -3,7 +3,7 @@
 //! The user's packages, and any other that does not compile, get the files that they have for
 //! Linux. This needs no knowledge of any library, except for `golang.org/x/sys/unix`.
 
-use super::linux_api::identifier;
+use super::names::names_from_syscall;
 use super::posix::{self, PatchedLibrary};
 use super::toolchain::{ReplacedTexts, Toolchain};
 use super::{GoBuild, succeeded};
@@ -67,10 +67,6 @@ struct LinuxBuild {
 }
 
 impl LinuxBuild {
-    fn read(&self, file: &Path) -> std::io::Result<String> {
-        self.replaced.get(file).cloned().flatten().map_or_else(|| std::fs::read_to_string(file), Ok)
-    }
-
     /// Whether Linux has other files for a package of the user, who has not provided for WASI.
     fn is_needed_by(&self, wasi: &GoPackage) -> bool {
         let Some(linux) = self.packages.get(&wasi.import_path).filter(|_| wasi.module.main) else {
@@ -79,7 +75,7 @@ impl LinuxBuild {
         let all = wasi.go_files.iter().chain(&linux.go_files);
         let differing = all.filter(|it| wasi.go_files.contains(it) != linux.go_files.contains(it));
         let headers = Vec::from_iter(differing.map(|name| {
-            let text = self.read(&wasi.dir.join(name)).unwrap_or_default();
+            let text = read(&wasi.dir.join(name), &self.replaced).unwrap_or_default();
             let constraint = text.lines().find(|it| it.starts_with("//go:build"));
             format!("{name} {}", constraint.unwrap_or_default())
         }));
@@ -95,10 +91,8 @@ impl LinuxBuild {
         }
         let shared = wasi.get(name).map_or(&[][..], |it| &it.go_files);
         let calls = |file: &String| {
-            let text = self.read(&linux.dir.join(file)).unwrap_or_default();
-            let code = text.lines().flat_map(|line| line.split("//").next());
-            let mut uses = code.flat_map(|line| line.split("syscall.").skip(1));
-            uses.any(|it| self.added_functions.contains(identifier(it)))
+            let text = read(&linux.dir.join(file), &self.replaced).unwrap_or_default();
+            names_from_syscall(&text).iter().any(|it| self.added_functions.contains(*it))
         };
         let mut own_imports = linux.imports.iter().filter(|it| !wasi.contains_key(*it));
         linux.go_files.iter().filter(|it| !shared.contains(it)).any(calls)
@@ -136,18 +130,19 @@ impl GoBuild {
         unpatched: fn(GoBuild, String) -> Result<GoBuild, String>,
     ) -> Result<GoBuild, String> {
         let (native, toolchain) = (self.clone(), self.patchable_toolchain()?);
-        let library = posix::patched(&toolchain.goroot, self.reads_wasi_directories());
+        let (wasi, replaced) = (self.packages(&[], &[]), self.replaced_texts(&toolchain)?);
+        let keeps_wasi_dirent = wasi.as_ref().is_ok_and(|it| reads_wasi_directories(it, &replaced));
+        let library = posix::patched(&toolchain.goroot, keeps_wasi_dirent);
         let PatchedLibrary { files, added_functions } = match library {
             Ok(library) => library,
             Err(why) => return unpatched(self, why),
         };
         self.overlay.extend(files.into_iter().map(|it| (it.0, Some(it.1))));
         let packages = native.linux_packages(&toolchain.tags_with("purego,noasm"), "0")?;
-        let replaced = native.replaced_texts(&toolchain)?;
         let constants = toolchain.goroot.join("src/syscall/zerrors_linux_amd64.go");
         let constants = std::fs::read_to_string(constants).map_err(|why| self.refusal(why))?;
         let linux = LinuxBuild { packages, replaced, toolchain, added_functions, constants };
-        let wasi = self.packages(&[], &[])?;
+        let wasi = wasi?;
         let own = wasi.values().filter(|it| linux.is_needed_by(it));
         // Portable files that work are better than files for Linux whose calls would fail.
         let (mut portable, own): (BTreeSet<_>, BTreeSet<_>) = own
@@ -180,15 +175,6 @@ impl GoBuild {
             );
         }
         Ok(best.build)
-    }
-
-    /// Whether the program calls `syscall.ReadDir`, which returns entries in the layout of WASI.
-    fn reads_wasi_directories(&self) -> bool {
-        // If the packages cannot be listed, the build will say why.
-        let packages = self.packages(&[], &[]).unwrap_or_default();
-        let own = packages.values().filter(|it| !it.standard);
-        let mut files = own.flat_map(|it| it.go_files.iter().map(|name| it.dir.join(name)));
-        files.any(|it| std::fs::read_to_string(it).is_ok_and(|it| it.contains("syscall.ReadDir(")))
     }
 
     /// Ports these packages, and then those that fail. Also returns a package that fails even so.
@@ -272,7 +258,7 @@ impl GoBuild {
             self.overlay.insert(file, None);
         }
         for name in &package.go_files {
-            let text = linux.read(&package.dir.join(name)).map_err(failed)?;
+            let text = read(&package.dir.join(name), &linux.replaced).map_err(failed)?;
             let text = if is_unix { portable_unix(&text, &linux.constants) } else { text };
             let text = without_constraints(&text);
             // The end of a name can be a constraint too.
@@ -312,6 +298,17 @@ impl GoBuild {
         self.overlay.insert(manifest.clone(), Some(String::from_utf8_lossy(&edited).into()));
         Ok(directory)
     }
+}
+
+fn read(file: &Path, replaced: &ReplacedTexts) -> std::io::Result<String> {
+    replaced.get(file).cloned().flatten().map_or_else(|| std::fs::read_to_string(file), Ok)
+}
+
+/// Whether the program uses `syscall.ReadDir`, which returns entries in the layout of WASI.
+fn reads_wasi_directories(wasi: &GoPackages, replaced: &ReplacedTexts) -> bool {
+    let own = wasi.values().filter(|it| !it.standard);
+    let files = own.flat_map(|it| it.go_files.iter().map(|name| it.dir.join(name)));
+    files.flat_map(|it| read(&it, replaced)).any(|it| names_from_syscall(&it).contains(&"ReadDir"))
 }
 
 /// For each file below a directory: its path below another one, and its own.

@@ -165,8 +165,9 @@ fn a_library_with_an_empty_assembly_file_gets_the_method_that_it_has_for_linux()
 #[test]
 fn a_program_that_reads_the_directories_of_wasi_keeps_their_layout() {
     let Some(root) = directory() else { return };
-    let main = "package main\nimport \"syscall\"\n\
-                func main() { syscall.ReadDir(3, nil, syscall.Dirent{}.Next) }";
+    // Only the entry of WASI has the field `Next`.
+    let main = "package main\nimport sys \"syscall\"\n\
+                func main() { sys.ReadDir(3, nil, sys.Dirent{}.Next) }";
     write(root.path(), &[("go.mod", "module node\n\ngo 1.21\n"), ("main.go", main)]);
     built(root.path(), &[]).unwrap();
 }
