@@ -336,9 +336,12 @@ fn next_ports(
             && old.go_files != new.go_files
             && !ported.contains(*name)
     };
-    // Linux's files of such a package would lack their assembly, and get the importer's blame.
-    let has_assembly =
-        |name: &String| linux[name].s_files != wasi[name].s_files && !name.ends_with(UNIX);
+    // Linux's files of such a package would lack some functions, and get the importer's blame.
+    let has_assembly = |name: &String| {
+        let own = linux[name].s_files.iter().filter(|it| !wasi[name].s_files.contains(it));
+        let mut texts = own.flat_map(|it| std::fs::read_to_string(linux[name].dir.join(it)));
+        !name.ends_with(UNIX) && texts.any(|it| it.contains("TEXT"))
+    };
     let of = |it: &&GoPackage| {
         let imports = Vec::from_iter(it.imports.iter().filter(can_port).cloned());
         let is_named = |import: &&String| {

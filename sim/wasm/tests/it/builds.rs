@@ -156,6 +156,7 @@ fn a_library_with_an_empty_assembly_file_gets_the_method_that_it_has_for_linux()
             ("library/go.mod", LIBRARY[0].1),
             ("library/all.go", "package library\ntype File struct{}"),
             ("library/empty.s", ""),
+            ("library/empty_linux.s", ""),
             ("library/lock_linux.go", lock),
         ],
     );
@@ -217,7 +218,7 @@ fn what_cannot_build_gets_one_line_with_its_true_cause() {
             // This package is never the cause, although its files for Linux would not build.
             ("hash/all.go", "package hash"),
             ("hash/sum_amd64.go", "package hash\nfunc sum()"),
-            ("hash/sum_amd64.s", ""),
+            ("hash/sum_amd64.s", "TEXT ·sum(SB), $0-0\n\tRET\n"),
         ],
     );
     for (source, why) in [

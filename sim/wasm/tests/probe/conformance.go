@@ -238,7 +238,10 @@ func probeProcess() {
 		return syscall.Setrlimit(syscall.RLIMIT_NOFILE, &limit)
 	})
 	try("other-limits", func() any {
-		return all(syscall.Getrlimit(syscall.RLIMIT_CPU, &limit), syscall.Getrlimit(99, &limit))
+		// Linux does not enforce the limit on file locks, so no machine sets it.
+		const fileLocks = 10
+		check(syscall.Getrlimit(fileLocks, &limit))
+		return all(limit, syscall.Getrlimit(99, &limit))
 	})
 	try("no-core-files", func() any {
 		err := syscall.Setrlimit(syscall.RLIMIT_CORE, new(syscall.Rlimit))
