@@ -143,6 +143,6 @@ install_tools() {
     run "$tools/python/bin/pip" install --quiet ruff mypy
   fi
   # The tests use the client for Python as pip installs it.
-  run "$tools/python/bin/pip" install --quiet ./clients/python types-grpcio types-protobuf
+  run "$tools/python/bin/pip" install --quiet ./server/python types-grpcio types-protobuf
   export SHARDLAB_PYTHON=$tools/python/bin/python
 }

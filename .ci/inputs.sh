@@ -14,7 +14,7 @@ sources() {
     dir=$(realpath --relative-to . "$dir")
     [ "$dir" != . ] || { echo src; continue; }
     for entry in "$dir"/*; do
-      [[ $entry =~ /(tests|benches|examples)$ || -f $entry/Cargo.toml ]] || echo "$entry"
+      [[ $entry =~ /(tests|benches|examples|deploy|python)$ || -f $entry/Cargo.toml ]] || echo "$entry"
     done
   done
 }
@@ -35,10 +35,10 @@ inputs() {
     targets) paths '*.rs' '*/Cargo.toml' .ci/zig-cc ;;
     upgrades)
       sources -p shardlab-cli --no-default-features --features net
-      paths scripts/compat tests/compat/releases.txt ;;
+      paths scripts/stored tests/stored/releases.txt ;;
     archive)
       sources -p shardlab-cli --features net,wasm
-      paths course/book deploy scripts/{package.sh,check-install.sh,manual.py} 'LICENSE-*' ;;
+      paths course/book server/deploy scripts/{package.sh,check-install.sh,manual.py} 'LICENSE-*' ;;
     install)
       sources -p shardlab-cli --features net
       paths course/book docs/how-to/install.md scripts/check-install.sh ;;
@@ -49,7 +49,7 @@ inputs() {
       sources --manifest-path adapters/Cargo.toml --workspace --edges dev
       paths adapters/{.cargo,Cargo.toml,Cargo.lock,check.sh} ;;
     etcd | nats | serf)
-      sources -p go-servers
+      sources -p sim-go
       paths "adapters/$1" adapters/go-server.sh scripts/hunt-library.sh
       paths cli/{Cargo.toml,src/main.rs,src/system.rs} ;;
     # `slow` and `soak` run tests of all packages. `.ci/run` has the tests that read the manual.

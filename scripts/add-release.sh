@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Builds a commit, and lets it write its directory in tests/compat. From then on, the tests require
-# that its files open, that its commands are accepted, and that its programs and its Rust API work.
-# The directory stores only what differs from the earlier releases, so add releases in their order.
+# Builds a commit, and lets it write its directory in tests/stored. From then on, the tests require
+# that its files open. The directory leaves out the plans of earlier releases, so add releases in
+# their order.
 #
 # Usage: scripts/add-release.sh COMMIT
 set -euo pipefail
@@ -14,10 +14,10 @@ fail() {
 
 [ $# -eq 1 ] || fail "usage: $0 COMMIT"
 commit=$(git rev-parse --verify --quiet "$1^{commit}") || fail "there is no commit \`$1\`"
-for existing in tests/compat/*/; do
+for existing in tests/stored/*/; do
   [[ $commit != "$(basename "$existing")"* ]] || fail "$existing exists, and must not change"
 done
-out=$PWD/tests/compat/${commit:0:8}
+out=$PWD/tests/stored/${commit:0:8}
 work=$(mktemp -d /tmp/shardlab.XXXXXX)
 trap 'rm -rf "$work"' EXIT
 
@@ -28,11 +28,9 @@ git archive "$commit" | tar -x -C "$work/source"
 (cd "$work/source" && cargo build --locked --release --features net,wasm --target-dir "$work/target")
 program=$work/target/release/shardlab
 
-mapfile -t earlier < <(awk '{ print "tests/compat/" $1 }' tests/compat/releases.txt)
-scripts/compat/record-clusters.sh "$program" "$draft/clusters"
-scripts/compat/record-laboratory.sh "$program" "$work/source" "$draft" "${earlier[@]}"
-scripts/compat/record-programs.sh "$work/source" "$draft" "${earlier[@]}"
-CARGO_TARGET_DIR=$work/target cargo api record "$work/source" "$draft/api.txt"
+mapfile -t earlier < <(awk '{ print "tests/stored/" $1 }' tests/stored/releases.txt)
+scripts/stored/record-clusters.sh "$program" "$draft/clusters"
+scripts/stored/record-laboratory.sh "$program" "$work/source" "$draft" "${earlier[@]}"
 mv "$draft" "$out"
-echo "${commit:0:8} $("$program" -V | cut -d ' ' -f 2)" >> tests/compat/releases.txt
+echo "${commit:0:8} $("$program" -V | cut -d ' ' -f 2)" >> tests/stored/releases.txt
 echo "wrote $out; continue with docs/internals/releasing.md"

@@ -8,7 +8,7 @@
 #   SHARDLAB   the program to measure; by default the script builds it with `--profile dist`
 #   ENGINE     memory or disk (disk)
 #   CLIENTS    shell, python or both ("shell python")
-#   PYTHON     a Python that has clients/python; by default the script installs it temporarily
+#   PYTHON     a Python that has server/python; by default the script installs it temporarily
 #   DATA       a directory on the disk to measure (target)
 #
 # Each shard has a group of its own. A worker is a `shardlab kv shell` or a Python process, and its
@@ -29,7 +29,7 @@ for client in $CLIENTS; do
       if [ -z "${PYTHON:-}" ]; then
         python3 -m venv "$dir/python"
         PYTHON=$dir/python/bin/python
-        "$PYTHON" -m pip install --quiet --disable-pip-version-check "$root/clients/python"
+        "$PYTHON" -m pip install --quiet --disable-pip-version-check "$root/server/python"
       fi ;;
     *) fail "CLIENTS has \`$client\`: use shell or python" ;;
   esac

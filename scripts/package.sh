@@ -61,8 +61,8 @@ cp -R "$root/docs" "$doc"
 "$root/scripts/manual.py" "$program" "$doc/html" > /dev/null
 lib=$stage/$name/lib
 mkdir -p "$lib"/{systemd/system,sysusers.d}
-install -m 644 "$root"/deploy/*.service "$lib/systemd/system"
-install -m 644 "$root/deploy/sysusers.conf" "$lib/sysusers.d/shardlab.conf"
+install -m 644 "$root"/server/deploy/*.service "$lib/systemd/system"
+install -m 644 "$root/server/deploy/sysusers.conf" "$lib/sysusers.d/shardlab.conf"
 
 # The licences of the dependencies require that their notices accompany the program. Only our own
 # packages have a path in the tree.

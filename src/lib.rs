@@ -52,32 +52,16 @@ mod bugs;
 mod compat;
 pub mod engine;
 mod gauge;
-/// For the packages of shardlab. These items may change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::bugs::{BugId, NamedBug};
-    pub use crate::kvraft::store::growth::adds_data;
-    pub use crate::kvraft::store::write::KvWrite;
-    pub use crate::procedure::ProcedureError;
-    pub use crate::rsm::writes::{AppliesWrites, LoggedWrite, WithWrites};
-    pub use crate::shardkv::machine::ShardKvMachine;
-    pub use crate::shardkv::store::write::GroupWrite;
-    #[cfg(feature = "sim")]
-    pub use crate::suites::operated::suites_with_operators;
+pub use bugs::{BugId, NamedBug};
+pub use kvraft::store::growth::adds_data;
+pub use kvraft::store::write::KvWrite;
+pub use procedure::ProcedureError;
+pub use rsm::writes::{AppliesWrites, LoggedWrite, WithWrites};
+pub use shardkv::machine::ShardKvMachine;
+pub use shardkv::store::write::GroupWrite;
+#[cfg(feature = "sim")]
+pub use suites::operated::suites_with_operators;
 
-    /// The procedures of a sharded cluster's operator.
-    pub mod cluster {
-        pub use crate::operations::shared::*;
-    }
-
-    /// The procedures of a ring's operator.
-    pub mod ring {
-        pub use crate::ring::operations::{
-            RingAccess, RingSite, RingStatuses, ScanRange, SpreadRequest, back_up, is_drained,
-            join, leave, prepare_restore, remove, replace, restore, scan, spread,
-        };
-    }
-}
 #[cfg(feature = "sim")]
 mod handlers;
 pub mod kvraft;

@@ -49,7 +49,7 @@ pub(crate) mod operated {
     //! which cannot hold operators. So only these suites have the scenarios with operators.
 
     use sim_scenarios::Suite;
-    use sim_scenarios::internal::{
+    use sim_scenarios::{
         CLUSTER_OPERATIONS, KV_DISKS, KV_MIXED, KV_REPLICAS, RING_DISKS, RING_OPERATIONS,
         RING_REPLICAS, SHARD_DISKS, SHARD_MIXED,
     };

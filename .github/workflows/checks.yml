@@ -13,7 +13,6 @@ permissions:
   contents: read
 
 env:
-  # scripts/api reads the JSON of this compiler's rustdoc.
   RUSTUP_TOOLCHAIN: 1.95.0
 
 jobs:

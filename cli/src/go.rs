@@ -58,7 +58,7 @@ fn execute_for(
     directory: Option<&PathBuf>,
     matches: &ArgMatches,
 ) -> Result<Option<ExitCode>, String> {
-    let selected = directory.map(|it| go_labs::internal::select_all(it));
+    let selected = directory.map(|it| go_labs::select_all(it));
     let Some(suites) = selected.or_else(go_labs::suites_of_worker).transpose()? else {
         return Ok(None);
     };

@@ -48,7 +48,7 @@ fn execute_for(
     path: Option<&PathBuf>,
     matches: &ArgMatches,
 ) -> Option<Result<Option<ExitCode>, String>> {
-    use go_servers::internal::SelectedServer;
+    use sim_go::SelectedServer;
     let is_listing = matches.subcommand_name() == Some("list");
     let open = if is_listing { SelectedServer::for_listing } else { SelectedServer::open };
     let selected = path.map(|it| open(it)).or_else(SelectedServer::of_worker)?;

@@ -1,36 +1,31 @@
 //! Lists the sources that the program carries, so that an installed program needs no checkout.
-//!
-//! In a checkout, the files are in their usual places. `cargo package` takes nothing from outside a
-//! package, so the directory `packaged` has a link to each entry of these lists.
 
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
 /// This package, and all of ours that it depends on.
-const PACKAGES: [&str; 22] = [
+const PACKAGES: [&str; 20] = [
     "course/labs",
     "course/macros",
     "course/solution",
     "course/std",
     "course/tester",
     "course/tools",
-    "history",
-    "kvapi",
+    "lib/history",
+    "lib/kvapi",
     "labgob",
     "labrpc",
-    "protocols",
+    "lib/protocols",
     "sim",
     "sim/check",
-    "sim/histories",
-    "sim/kit",
     "sim/model",
     "sim/oracle",
     "sim/runner",
     "sim/scenarios",
     "sim/triage",
-    "timeline",
-    "userio",
+    "lib/timeline",
+    "lib/userio",
 ];
 
 /// The answers of the book are not among these.
@@ -48,15 +43,11 @@ const OTHERS: [&str; 10] = [
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let package = PathBuf::from(env::var("CARGO_MANIFEST_DIR")?);
-    let is_packaged = package.join("Cargo.toml.orig").exists();
-    let root = package.join(if is_packaged { "packaged" } else { "../.." });
+    let root = PathBuf::from(env::var("CARGO_MANIFEST_DIR")?).join("../..");
     let parts = PACKAGES.iter().flat_map(|it| [format!("{it}/Cargo.toml"), format!("{it}/src")]);
     let mut rows = String::new();
     for name in parts.chain(OTHERS.map(String::from)) {
-        // Cargo would leave out a directory with a manifest, as another package.
-        let suffix = if is_packaged && name.ends_with("Cargo.toml") { ".txt" } else { "" };
-        let path = root.join(format!("{name}{suffix}"));
+        let path = root.join(&name);
         println!("cargo::rerun-if-changed={}", path.display());
         list(&name, &path, &mut rows).map_err(|why| format!("cannot carry {path:?}: {why}"))?;
     }

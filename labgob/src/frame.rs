@@ -12,9 +12,6 @@
 //! The checksum also covers the length, so a damaged length is detected. The bytes before the
 //! checksum are the same in all frames of a version.
 
-#[doc(hidden)]
-pub use crate::compat::api::frame::*;
-
 /// Version of the frame format and of all framed data. A reader rejects every other version.
 pub const VERSION: u8 = 1;
 /// Size of the header in bytes.

@@ -40,7 +40,6 @@
 //!
 //! Use the [`frame`] module where bytes can be cut or damaged. It adds a length and a checksum.
 
-mod compat;
 mod decoder;
 mod encoder;
 pub mod frame;

@@ -94,6 +94,3 @@ pub use pending_call::PendingCall;
 pub use rng::{Reseed, Rng};
 pub use time::Time;
 pub use tuning::Tuning;
-
-#[doc(hidden)]
-pub use compat::api::items::root::*;

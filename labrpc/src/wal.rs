@@ -27,9 +27,6 @@
 use labgob::frame::{self, FrameError};
 use std::ops::Range;
 
-#[doc(hidden)]
-pub use crate::compat::api::items::wal::*;
-
 /// offset (8), mark (8), chain (4), all little endian.
 const HEAD: usize = 20;
 

@@ -55,28 +55,24 @@ pub mod ring;
 mod runtime;
 mod stop;
 
-/// What only the packages of this workspace share. It can change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::backup::file::examine_complete;
-    pub use crate::backup::neighbors::fullest_neighbor;
-    pub use crate::backup::recovering::{StoppedServers, save_survivors};
-    pub use crate::backup::restoring::{inventory, restore_shards};
-    pub use crate::client::disks::{disk_problems, explain_refusal, urgent_disk_problems};
-    pub use crate::client::report::ClusterReport;
-    pub use crate::cluster::certificate_authority::provide_certificate;
-    pub use crate::cluster::file::ClusterDocument;
-    pub use crate::cluster::room::{NodeRooms, ask_for_rooms};
-    pub use crate::node::exposure::PortExposure;
-    pub use crate::node::listeners::cluster_exposure;
-    pub use crate::ring::connection::{ring_access, with_ring_access};
-    pub use crate::ring::file::RingDocument;
-    pub use crate::ring::old_files::RingDataDir;
-    pub use crate::ring::service::ring_exposure;
-    pub use crate::ring::settings::enable_https;
-    pub use crate::runtime::block_on;
-    pub use kvapi::internal::NO_ROOM;
-}
+pub use backup::file::examine_complete;
+pub use backup::neighbors::fullest_neighbor;
+pub use backup::recovering::{StoppedServers, save_survivors};
+pub use backup::restoring::{inventory, restore_shards};
+pub use client::disks::{disk_problems, explain_refusal, urgent_disk_problems};
+pub use client::report::ClusterReport;
+pub use cluster::certificate_authority::provide_certificate;
+pub use cluster::file::ClusterDocument;
+pub use cluster::room::{NodeRooms, ask_for_rooms};
+pub use kvapi::NO_ROOM;
+pub use node::exposure::PortExposure;
+pub use node::listeners::cluster_exposure;
+pub use ring::connection::{ring_access, with_ring_access};
+pub use ring::file::RingDocument;
+pub use ring::old_files::RingDataDir;
+pub use ring::service::ring_exposure;
+pub use ring::settings::enable_https;
+pub use runtime::block_on;
 
 pub use cluster::admin::MembershipChangeReply;
 pub use cluster::certificate_authority::{CertificateAuthority, CertificateError};

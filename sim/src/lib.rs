@@ -23,6 +23,7 @@
 #![warn(missing_docs)]
 
 pub mod campaign;
+mod check_history;
 pub mod cli;
 mod compat;
 pub mod explain;
@@ -40,25 +41,17 @@ pub use sim_check::{levels, serializability};
 pub use sim_model::system;
 pub use timeline;
 
-#[doc(hidden)]
-pub use compat::api::items::root::*;
-
-/// For the packages of shardlab. These items may change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::campaign::guest::replace_handover;
-    pub use crate::campaign::hang::record_last_run;
-    pub use crate::explain::shared_prefix::run as run_with_shared_prefix;
-    pub use sim_check::internal::{KafkaLog, SetElements, check_store};
-    pub use sim_histories::internal::ConsistencyModel;
-    pub use sim_model::internal::{
-        CodeAct, CodeEvent, CodeObserver, CodeRemark, LockDelay, LockPlace, NEWEST_FORMAT,
-        OperatorCommand, PlannedCall, RunSpec, UserProgram, missed_situation,
-        released_option_methods,
-    };
-    pub use sim_runner::internal::run_spec;
-    pub use sim_scenarios::internal::{Episode, FaultDraw, FaultKind, FaultProfile, SystemShape};
-}
+pub use campaign::guest::replace_handover;
+pub use campaign::hang::record_last_run;
+pub use check_history::ConsistencyModel;
+pub use explain::shared_prefix::run as run_with_shared_prefix;
+pub use sim_check::{KafkaLog, SetElements, check_store};
+pub use sim_model::{
+    CodeAct, CodeEvent, CodeObserver, CodeRemark, LockDelay, LockPlace, NEWEST_FORMAT,
+    OperatorCommand, PlannedCall, RunSpec, UserProgram, missed_situation, released_option_methods,
+};
+pub use sim_runner::run_spec;
+pub use sim_scenarios::{Episode, FaultDraw, FaultKind, FaultProfile, SystemShape};
 
 /// A linearizability checker: see [`sim_check::lin`].
 pub mod lin {
@@ -71,9 +64,6 @@ pub mod lin {
         Counterexample, Decision, Execution, Kv, Limits, Model, NEVER, Register, Search,
         SearchResult, Spec, Timed, Verdict, check, check_as, check_watched, check_with_hints, sort,
     };
-
-    #[doc(hidden)]
-    pub use crate::compat::api::items::lin::*;
 }
 
 /// The checks that are made at every event of a run: see [`sim_oracle`].
@@ -90,9 +80,6 @@ pub mod oracle {
         ServiceMarks, check_members_in_use, describe_stalemate, event_at, extend_state_digest,
         hash_of_command, hash_of_payload, recovery_violation, runner_violation,
     };
-
-    #[doc(hidden)]
-    pub use crate::compat::api::items::oracle::*;
 }
 
 /// A run as data, which can be printed, saved, edited and replayed.
@@ -104,22 +91,17 @@ pub mod plan {
         RuleAction, SETTINGS, Selector, SettingInfo, Step, Trigger, TriggerEvent, Verb,
     };
     #[doc(hidden)]
-    pub use sim_model::plan::{
-        ExpireOption, ExtendedCall, PlannedCommand, SETTLE, check_printable,
-    };
-
-    #[doc(hidden)]
-    pub use crate::compat::api::items::plan::*;
+    pub use sim_model::plan::{ExpireOption, PlannedCommand, SETTLE, check_printable};
 }
 
 /// Runs one plan: see [`sim_runner`].
 pub mod runner {
+    #[doc(hidden)]
+    pub use sim_runner::events_of_stopped_run;
     pub use sim_runner::{
         Record, Recording, RunFork, RunOutcome, RunReport, RunSummary, StateSample, commit_unit,
         missing_history, replicated_log, run_fork_here, run_here, run_plan,
     };
-    #[doc(hidden)]
-    pub use sim_runner::{events_of_stopped_run, record_here_until, run_chosen_fork_here};
 }
 
 /// The interface of a shard controller, and the checks of configurations and shards.
@@ -128,9 +110,6 @@ pub mod shard {
         Controller, ControllerReply, ControllerRequest, ControllerSystem, ObservedConfig,
     };
     pub use sim_oracle::shard::{ConfigHistory, Ownership};
-
-    #[doc(hidden)]
-    pub use crate::compat::api::items::shard::*;
 }
 
 use sim_model::checks::signature;

@@ -5,15 +5,9 @@ pub use sim_scenarios::{
     unreliable_network,
 };
 
-#[doc(hidden)]
-pub use crate::compat::api::items::scenario::*;
-
 /// Scenarios for implementations of Raft.
 pub mod raft {
     pub use sim_scenarios::suites::{raft as suite, raft_scenarios as scenarios};
-
-    #[doc(hidden)]
-    pub use crate::compat::api::items::scenario_raft::*;
 }
 
 /// Scenarios for key/value services.
@@ -34,9 +28,6 @@ pub mod swarm {
         KV_SWARMS, MASTER_SWARMS, RAFT_SWARMS, SHARD_SWARMS, TRANSITION_SWARMS,
         nemesis_descriptions, single_nemesis,
     };
-
-    #[doc(hidden)]
-    pub use crate::compat::api::items::scenario_swarm::*;
 }
 
 /// All checks of these suites: the general ones, and those that their systems add.

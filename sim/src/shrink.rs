@@ -11,17 +11,15 @@
 //! A plan can become so small that every system fails it: without the step that heals a network
 //! partition, no cluster makes progress. [`FairnessGuard`] prevents such plans.
 
+use crate::RunSpec;
 use crate::campaign::IsolatedRuns;
-use crate::internal::RunSpec;
 use crate::system::SystemUnderTest;
 use sim_triage::shrink::in_this_process;
 use std::sync::Arc;
 
+pub use sim_triage::shrink::Size;
 pub(crate) use sim_triage::shrink::shrink_spec;
 pub use sim_triage::shrink::{FairnessGuard, Options, Runner, ShrinkError, Tester, shrink};
-
-#[doc(hidden)]
-pub use {crate::compat::api::items::shrink::*, sim_triage::shrink::Size};
 
 /// Like [`Runner::new`], for a command. If a worker of this program has the same run, the search
 /// uses workers, so that a smaller plan that crashes counts as one that passes.

@@ -3,8 +3,8 @@
 //!
 //! `SHARDLAB_SEEDS=1000` selects the seeds 0 to 999, and `SHARDLAB_SEEDS=17..18` only seed 17.
 
+use crate::RunSpec;
 use crate::campaign::{Finding, Job, ReportStyle, RunCommands, Seeds, cargo_run, run_spec_or_stop};
-use crate::internal::RunSpec;
 use crate::plan::Plan;
 use crate::runner::{Record, RunReport};
 use crate::scenario::Suite;
@@ -12,9 +12,6 @@ use crate::system::SystemUnderTest;
 use std::io::Write;
 use std::sync::Arc;
 use std::time::Duration;
-
-#[doc(hidden)]
-pub use crate::compat::api::items::testing::*;
 
 /// The number of seeds without `SHARDLAB_SEEDS`.
 const SEEDS: u64 = 50;

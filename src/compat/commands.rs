@@ -9,7 +9,7 @@ use crate::kvraft::store::write::KvWrite;
 use crate::shardkv::operation::GroupCommand;
 use crate::shardkv::store::write::GroupWrite;
 use bytes::Bytes;
-use kvapi::internal::Transaction;
+use kvapi::Transaction;
 use kvapi::{ClockTick, KeyGuard, Txn, TxnReply};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::borrow::Cow;
@@ -162,7 +162,7 @@ mod tests {
     use crate::rsm::digest;
     use crate::rsm::writes::AppliesWrites;
     use crate::shardmaster::types::{ConfigNum, ShardConfig, ShardId};
-    use kvapi::internal::{Action, KeyOp};
+    use kvapi::{Action, KeyOp};
     use kvapi::{ExtendedOp, OpKind, Precondition, Requirement, Ttl, TxnOp};
 
     const TICK: ClockTick = ClockTick { from: 1, to: 2 };

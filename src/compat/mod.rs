@@ -1,8 +1,6 @@
 //! The formats and names of earlier releases. This module converts them to today's, so that no
 //! other module knows them.
 
-#[doc(hidden)]
-pub mod api;
 pub(crate) mod commands;
 pub(crate) mod incarnation;
 pub(crate) mod out_of_space;

@@ -11,7 +11,7 @@ use crate::compat::commands::to_query;
 use crate::rsm::bugs::bug;
 use crate::rsm::{self, Consistency, Failure, ReplicaAnswer, RetryPolicy};
 use bytes::Bytes;
-use kvapi::internal::Transaction;
+use kvapi::Transaction;
 use kvapi::{ChangePage, Txn, TxnReply};
 use labrpc::{Env, Index};
 

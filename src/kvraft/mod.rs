@@ -77,6 +77,3 @@ pub use operation::{
 pub use server_config::{KINDS, KvConfig, digest_of_snapshot};
 pub use store::change_log::CHANGE_OVERHEAD;
 pub use store::snapshot::StoredKey;
-
-#[doc(hidden)]
-pub use crate::compat::api::items::kvraft::*;

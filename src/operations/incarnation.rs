@@ -7,7 +7,7 @@ use super::access::{ClusterError, ClusterProcedures};
 use crate::rsm::Failure;
 use crate::shardmaster::{ConfigNum, MasterClerk, ShardConfig};
 use futures::future::join_all;
-use kvapi::internal::Transaction;
+use kvapi::Transaction;
 use kvapi::{Precondition, TxnReply};
 use std::time::Duration;
 

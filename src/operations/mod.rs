@@ -34,20 +34,17 @@ pub use node::MembershipChangeReply;
 pub use role::NodeRole;
 pub use status::{GroupMembers, LogStatus, ServiceStatus};
 
-/// The contents of `internal::cluster`.
-pub(crate) mod shared {
-    pub use super::access::{ClusterAccess, ClusterError, ClusterProcedures};
-    pub use super::backup::{BackupSink, SaveError, SavedKey};
-    pub use super::holdings::Holdings;
-    pub use super::incarnation::Incarnation;
-    pub use super::inventory::{CopyChoice, CopyDoubt, CopyVersion, Inventory, SavedCopy};
-    pub use super::node::{LogPage, log_page, membership_step, query_server, server_state};
-    pub use super::readiness::OwnerChange;
-    pub use super::recovery::{LostMajority, RecoveryReport, RecoverySite};
-    pub use super::replacement::ReplacementSite;
-    pub use super::rollout::{RolloutPeers, RolloutStage, advance_rollout};
-    pub use super::shared_changes::SharedChanges;
-    pub use super::status::{GroupView, ServerReport, ServerState};
-    pub use super::survivors::Survivor;
-    pub use super::watch::{ChangeFeed, FeedError, FeedItem, WatchPace, WatchedCluster};
-}
+pub use access::{ClusterAccess, ClusterError, ClusterProcedures};
+pub use backup::{BackupSink, SaveError, SavedKey};
+pub use holdings::Holdings;
+pub use incarnation::Incarnation;
+pub use inventory::{CopyChoice, CopyDoubt, CopyVersion, Inventory, SavedCopy};
+pub use node::{LogPage, log_page, membership_step, query_server, server_state};
+pub use readiness::OwnerChange;
+pub use recovery::{LostMajority, RecoveryReport, RecoverySite};
+pub use replacement::ReplacementSite;
+pub use rollout::{RolloutPeers, RolloutStage, advance_rollout};
+pub use shared_changes::SharedChanges;
+pub use status::{GroupView, ServerReport, ServerState};
+pub use survivors::Survivor;
+pub use watch::{ChangeFeed, FeedError, FeedItem, WatchPace, WatchedCluster};

@@ -9,9 +9,6 @@ use bytes::Bytes;
 use labrpc::Kind;
 use serde::{Deserialize, Serialize};
 
-#[doc(hidden)]
-pub use crate::compat::api::items::raft_message::*;
-
 /// Sent by candidates to gather votes (Figure 2, RequestVote).
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct RequestVote {

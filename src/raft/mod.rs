@@ -217,6 +217,3 @@ pub use storage::snapshot_store::{PersistSteps, SnapshotStore};
 pub use types::{
     Entry, EntryId, HardState, Index, Membership, Payload, Role, Saved, SnapshotMeta, Term,
 };
-
-#[doc(hidden)]
-pub use crate::compat::api::items::raft::*;

@@ -19,15 +19,15 @@ use futures::future::BoxFuture;
 use labrpc::persister::{Persister, read_records};
 use labrpc::settings;
 use labrpc::{Direction, Env, Kind, NodeId, Time};
-use sim_model::internal::{
-    OperatedRing, ProcedureFailure, RingCall, RingClaim, RingInspector, RingResult, RingSpaceProbe,
-    escaped,
-};
 use sim_model::system::ring::{
     KeyState, LWW_PREFIX, MemberState, RingClient, RingKnobs, RingProbe, RingQuorums, RingSetup,
     RingState, RingStep, RingSystem, WriteOutcome,
 };
 use sim_model::system::{BugInfo, MessageClass, SystemOptions};
+use sim_model::{
+    OperatedRing, ProcedureFailure, RingCall, RingClaim, RingInspector, RingResult, RingSpaceProbe,
+    escaped,
+};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -217,7 +217,7 @@ impl RingSystem for ShardlabRing {
         options
     }
 
-    sim_model::internal::released_option_methods!(RingSystem);
+    sim_model::released_option_methods!(RingSystem);
 
     fn bugs(&self) -> Vec<BugInfo> {
         [Bug::cards(Bug::ALL), crate::bugs::cards("ring")].concat()

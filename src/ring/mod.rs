@@ -43,7 +43,7 @@ mod load;
 mod membership;
 mod merkle;
 mod message;
-pub(crate) mod operations;
+pub mod operations;
 mod outbox;
 mod packet;
 mod placement;

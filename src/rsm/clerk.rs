@@ -25,9 +25,6 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
-#[doc(hidden)]
-pub use crate::compat::api::items::rsm_clerk::*;
-
 /// The longest back-off, as a multiple of the first.
 pub const MAX_BACKOFF_FACTOR: u32 = 8;
 

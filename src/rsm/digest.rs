@@ -5,9 +5,6 @@
 
 use std::hash::{Hash, Hasher};
 
-#[doc(hidden)]
-pub use crate::compat::api::items::rsm_digest::*;
-
 const ODD: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// Combines both halves of the 128-bit product, so that high bits of the input also affect low bits

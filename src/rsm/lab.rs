@@ -32,9 +32,6 @@ use sim_model::system::{
 use std::sync::Arc;
 use std::time::Duration;
 
-#[doc(hidden)]
-pub use crate::compat::api::items::rsm_lab::*;
-
 /// What [`SimAdapter`] needs to know about a service.
 pub trait LabService: Send + Sync + 'static {
     /// The name of the suite.
@@ -151,7 +148,7 @@ impl<S: LabService> SystemUnderTest for SimAdapter<S> {
         options
     }
 
-    sim_model::internal::released_option_methods!(SystemUnderTest);
+    sim_model::released_option_methods!(SystemUnderTest);
 
     fn digest_of_snapshot(&self, content: &[u8]) -> Option<u64> {
         S::digest_of_snapshot(content).ok()

@@ -211,7 +211,7 @@ impl TooLarge {
 impl fmt::Display for TooLarge {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match SizeRefusal::from_released(*self) {
-            SizeRefusal::OutOfSpace { .. } => f.write_str(kvapi::internal::NO_ROOM),
+            SizeRefusal::OutOfSpace { .. } => f.write_str(kvapi::NO_ROOM),
             SizeRefusal::OverLimit { size, limit } => {
                 write!(f, "too large: {size} exceeds the limit of {limit}")
             }

@@ -59,6 +59,3 @@ pub use replica::{LogCommand, Replica, UnknownOperation};
 pub use server::{Server, ServerConfig, ServerParts};
 pub use servers::SharedServers;
 pub use sessions::{ApplyOutcome, DedupResult, SessionId, Sessions};
-
-#[doc(hidden)]
-pub use crate::compat::api::items::rsm::*;

@@ -3,9 +3,6 @@
 use labrpc::NodeId;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-#[doc(hidden)]
-pub use crate::compat::api::items::rsm_servers::*;
-
 /// The servers of a service. Clones share one list, so an update reaches all clerks that use it.
 #[derive(Clone, Debug)]
 pub struct SharedServers(Arc<Mutex<Arc<[NodeId]>>>);

@@ -23,7 +23,7 @@ use crate::rsm::{
 };
 use crate::shardmaster::{self, ConfigNum, GroupId, ShardConfig, ShardId, ShardMaster, shard_of};
 use bytes::Bytes;
-use kvapi::internal::Transaction;
+use kvapi::Transaction;
 use kvapi::{ChangePage, Txn, TxnReply};
 use labrpc::{Env, Event, Index, NodeId, Time};
 use std::collections::BTreeMap;

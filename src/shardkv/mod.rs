@@ -62,6 +62,3 @@ pub use server_config::{GroupConfig, KINDS, MIGRATION_KINDS, digest_of_snapshot}
 pub use settings::{GroupSettings, MAX_PIECE};
 pub use shard::{Executed, Shard, ShardSource};
 pub use store::receipts::{MAX_RECEIPTS, MAX_TOKEN, Receipts};
-
-#[doc(hidden)]
-pub use crate::compat::api::items::shardkv::*;

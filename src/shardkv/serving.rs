@@ -14,7 +14,7 @@ use crate::rsm::machine::StateMachine;
 use crate::rsm::sessions::{ApplyOutcome, SessionId};
 use crate::shardmaster::types::ShardId;
 use bytes::Bytes;
-use kvapi::internal::Transaction;
+use kvapi::Transaction;
 use labrpc::Index;
 
 impl ShardKv {

@@ -54,6 +54,3 @@ pub use rebalance::rebalance;
 pub use server_config::{KINDS, MasterConfig, digest_of_snapshot};
 pub use settings::{MAX_SHARDS, MasterSettings};
 pub use types::{ConfigNum, GroupId, ShardConfig, ShardId, shard_of};
-
-#[doc(hidden)]
-pub use crate::compat::api::items::shardmaster::*;

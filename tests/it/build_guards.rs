@@ -144,20 +144,6 @@ fn without_the_setting_no_error_of_madsim_hides_the_advice() {
     assert!(!builds_madsim("sim", ""));
 }
 
-#[test]
-fn a_manifest_finds_a_moved_package_at_its_released_path() {
-    let dir = workspace_with_guard("moved").join("user");
-    let released = crate::repository().join("course/maelstrom");
-    let manifest = format!(
-        "[package]\nname = \"user\"\n[workspace]\n[dependencies]\nmaelstrom.path = {released:?}"
-    );
-    std::fs::write(dir.join("Cargo.toml"), manifest).unwrap();
-    std::fs::copy(crate::repository().join("Cargo.lock"), dir.join("Cargo.lock")).unwrap();
-    let tree = Command::new(env!("CARGO")).args(["tree"]).current_dir(dir).output().unwrap();
-    assert!(tree.status.success(), "{}", String::from_utf8_lossy(&tree.stderr));
-    assert!(released.join("examples/echo.py").is_file());
-}
-
 /// The settings of single packages in a profile of the workspace.
 fn exceptions(profile: &str) -> Vec<(&'static str, &'static str)> {
     let header = format!("[profile.{profile}.package]");

@@ -44,7 +44,6 @@ mod shardmaster_basic;
 mod shardmaster_rebalance;
 mod slow_transfers;
 mod swarms;
-mod system_options;
 mod triggers;
 mod world;
 

@@ -3,19 +3,19 @@
 use labrpc::sim::SimDuration;
 use serde_json::{Value, json};
 use shardlab::suites::{kvraft, shardkv};
-use sim::internal::PlannedCall;
+use sim::PlannedCall;
 use sim::plan::{KvOp, Plan, ReadMode, Selector};
 use sim::runner::Record;
 use sim::scenario::Origin;
 use sim::testing::execute_plan;
-use sim_kit::bounds::BoundSteps;
-use sim_kit::dsl::ScriptSteps;
+use sim_model::kit::bounds::BoundSteps;
+use sim_model::kit::dsl::ScriptSteps;
 
 /// The check that fails if one client sends a pipeline 8 times, in different pieces.
 fn failed_check(via: &str, steps: &Value, bug: Option<&str>) -> Option<String> {
     let mut plan = Plan::new("pipelines", 1, 1);
     (plan.groups, plan.bug) = (2, bug.map(String::from));
-    plan.clients = vec![sim_kit::dsl::idle_client(Selector::All)];
+    plan.clients = vec![sim_model::kit::dsl::idle_client(Selector::All)];
     plan.sleep(SimDuration::secs(2)).invoke(1, KvOp::Join { groups: vec![2] });
     for _ in 0..8 {
         plan.invoke(1, KvOp::Custom(json!({ "pipeline": { "via": via, "steps": steps } })));

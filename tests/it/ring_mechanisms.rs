@@ -6,7 +6,7 @@ use sim::plan::MessageClass::{AntiEntropy, ReadRepair, Replicate};
 use sim::plan::{Action, KvOp, MessageClass, Plan, Selector, Step};
 use sim::runner::{Record, run_plan};
 use sim::scenario::dsl::{idle_client, s};
-use sim_kit::bounds::BoundSteps;
+use sim_model::kit::bounds::BoundSteps;
 use std::ops::RangeInclusive;
 
 /// Three servers that know each other, so each is a home of each key. The client contacts S1.

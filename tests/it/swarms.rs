@@ -5,7 +5,7 @@ use sim::plan::Plan;
 use sim::runner::Record;
 use sim::scenario::{Origin, Suite};
 use sim::testing::execute_plan;
-use sim_kit::builder::{FocusChoice, PlanBuilder};
+use sim_model::kit::builder::{FocusChoice, PlanBuilder};
 
 /// The plans of a suite's swarm that have sampled `choice`.
 fn plans_with(suite: &Suite, choice: &str, bug: Option<&str>) -> impl Iterator<Item = Plan> {
@@ -124,7 +124,7 @@ fn the_swarms_of_the_stores_expire_keys_abort_transactions_and_watch() {
 /// The first of these seeds with which the swarm detects a bug. It must pass without the bug.
 #[cfg(feature = "zoo")]
 fn first_detection(suite: &Suite, bug: &str, seeds: u64) -> Option<u64> {
-    use sim::internal::{RunSpec, run_spec};
+    use sim::{RunSpec, run_spec};
     let fails =
         |spec: &RunSpec| run_spec(&suite.system, spec, Record::Nothing).violation().is_some();
     // Most of these bugs need a focus, and some a command. Those seeds go first.
@@ -153,7 +153,7 @@ fn first_detection(suite: &Suite, bug: &str, seeds: u64) -> Option<u64> {
 fn a_hunt_of_150_seeds_detects_bugs_without_a_targeted_scenario() {
     let count = if std::env::var_os("SHARDLAB_SEEDS").is_some() { usize::MAX } else { 1 };
     let mut missed = Vec::new();
-    for suite in shardlab::internal::suites_with_operators() {
+    for suite in shardlab::suites_with_operators() {
         let bugs = suite.system.bugs().into_iter().filter(|bug| bug.directed.is_none());
         missed.extend(
             bugs.take(count)

@@ -143,16 +143,21 @@ const AREAS: &[Area] = &[
         ..AROUND
     },
     // The vocabulary of the stores, and the protocols, which also run in simulations.
-    Area { places: &["kvapi/"], world: World::Pure, ..INSIDE },
-    Area { places: &["protocols/src/"], may_name: &["futures"], ..INSIDE },
-    Area { places: &["protocols/"], may_name: ANY_DEPENDENCY, prints: true, ..AROUND },
+    Area { places: &["lib/kvapi/"], world: World::Pure, ..INSIDE },
+    Area { places: &["lib/protocols/src/"], may_name: &["futures"], ..INSIDE },
+    Area { places: &["lib/protocols/"], may_name: ANY_DEPENDENCY, prints: true, ..AROUND },
     // Histories. This package imports only `kvapi`, because both clients and checkers use it.
-    Area { places: &["history/"], may_name: &["history"], ..INSIDE },
+    Area { places: &["lib/history/"], may_name: &["history"], ..INSIDE },
     // Timelines. Both the simulator and real nodes make them, so this package knows neither.
-    Area { places: &["timeline/"], may_name: &["labrpc"], ..INSIDE },
+    Area { places: &["lib/timeline/"], may_name: &["labrpc"], ..INSIDE },
     // The simulator, which does not know the systems under test. Layers from top to bottom: command
     // line, campaigns, runs, oracle.
-    Area { places: &["sim/src/cli/"], may_name: ANY_DEPENDENCY, prints: true, ..AROUND },
+    Area {
+        places: &["sim/src/cli/", "sim/src/check_history/"],
+        may_name: ANY_DEPENDENCY,
+        prints: true,
+        ..AROUND
+    },
     Area {
         places: &["sim/src/campaign/progress.rs"],
         may_name: &["sim", "sim::campaign", "indicatif"],
@@ -186,9 +191,9 @@ const AREAS: &[Area] = &[
     },
     Area {
         places: &[
-            "sim/go-library/src/build.rs",
-            "sim/go-library/src/command.rs",
-            "sim/go-servers/src/build.rs",
+            "sim/go/src/library/build.rs",
+            "sim/go/src/library/command.rs",
+            "sim/go/src/build.rs",
         ],
         may_name: ANY_DEPENDENCY,
         prints: true,
@@ -197,9 +202,7 @@ const AREAS: &[Area] = &[
     Area {
         places: &[
             "sim/check/src/",
-            "sim/go-library/src/",
-            "sim/go-servers/src/",
-            "sim/kit/src/",
+            "sim/go/src/",
             "sim/library/src/",
             "sim/model/src/",
             "sim/oracle/src/",
@@ -263,7 +266,7 @@ const AREAS: &[Area] = &[
         prints: true,
         ..AROUND
     },
-    Area { places: &["cli/", "userio/"], may_name: ANY_DEPENDENCY, prints: true, ..AROUND },
+    Area { places: &["cli/", "lib/userio/"], may_name: ANY_DEPENDENCY, prints: true, ..AROUND },
     // The labs. Drivers wait for events, adapters know the simulator, and all other files are pure.
     Area { places: &["src/lib.rs"], may_name: &["shardlab"], ..INSIDE },
     Area { places: &["src/suites.rs"], may_name: &["shardlab", "sim_scenarios"], ..INSIDE },
@@ -357,7 +360,7 @@ const AREAS: &[Area] = &[
         ..INSIDE
     },
     // Development tasks work on the text of the source.
-    Area { places: &["scripts/api/", "scripts/xtask/"], may_name: &[], prints: true, ..AROUND },
+    Area { places: &["scripts/xtask/"], may_name: &[], prints: true, ..AROUND },
     // A second Raft, as a reader would write it. It does not know the first.
     Area {
         places: &["tests/foreign/src/main.rs"],
@@ -401,7 +404,7 @@ const AREAS: &[Area] = &[
     // Compares our client with the client of another system.
     Area { places: &["scripts/etcd/"], may_name: ANY_DEPENDENCY, prints: true, ..AROUND },
     Area {
-        places: &["tests/", "benches/", "examples/", "sim/"],
+        places: &["tests/", "examples/", "sim/"],
         may_name: ANY_DEPENDENCY,
         prints: true,
         ..AROUND

@@ -5,7 +5,7 @@ use crate::source::Source;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// No two files below these folders import each other, not even through others.
-const WITHOUT_CIRCLES: [&str; 3] = ["adapters/", "course/tools/src/", "history/src/file/"];
+const WITHOUT_CIRCLES: [&str; 3] = ["adapters/", "course/tools/src/", "lib/history/src/file/"];
 
 /// An import links the two neighbouring modules at which the paths of both files part. In the
 /// packages inside `sim`, a circle counts if a folder is part of it.

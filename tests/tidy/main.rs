@@ -7,14 +7,13 @@
 //! To allow an exception, write `tidy: allow(rule): why` in a comment on the same line or on the
 //! line above.
 //!
-//! The files in `tests/compat/RELEASE` are frozen: only the rule `private-references` applies.
+//! The files in `tests/stored/RELEASE` are frozen: only the rule `private-references` applies.
 
 mod allow;
 mod area;
 mod build_once;
 mod install;
 mod layout;
-mod lost_paths;
 mod nightly_steps;
 mod one_protocol;
 mod own_rules;
@@ -99,6 +98,6 @@ fn a_frozen_file_is_checked_only_for_private_references() {
         let text = concat!("#[ignore] fn f() { g(\"/wo", "rk\"); }\n");
         examine(&Source::new(path, text)).iter().map(|finding| finding.rule).collect()
     };
-    assert_eq!(rules("tests/compat/220e376/foreign/src/lib.rs"), ["private-references"]);
-    assert_eq!(rules("tests/compat/main.rs"), ["headers", "macros", "private-references"]);
+    assert_eq!(rules("tests/stored/220e376/foreign/src/lib.rs"), ["private-references"]);
+    assert_eq!(rules("tests/stored/main.rs"), ["headers", "macros", "private-references"]);
 }

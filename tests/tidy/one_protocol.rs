@@ -8,7 +8,7 @@ const SINGLE_USES: [(&str, &str); 4] = [
     ("as_ring", "sim/model/src/system/front_end.rs"),
     ("as_black_box", "sim/model/src/system/front_end.rs"),
     ("choose_protocol", "sim/runner/src/protocols/mod.rs"),
-    ("key_placement", "sim/kit/src/builder.rs"),
+    ("key_placement", "sim/model/src/kit/builder.rs"),
 ];
 
 /// Counts a name, except where it defines a function.

@@ -7,17 +7,17 @@ use syn::{ImplItem, Item, Visibility};
 
 /// The code that decides what a store must do.
 const CHECKS: [&str; 8] = [
-    "history/src/call.rs",
-    "history/src/lib.rs",
-    "history/src/rules/",
-    "history/src/view.rs",
+    "lib/history/src/call.rs",
+    "lib/history/src/lib.rs",
+    "lib/history/src/rules/",
+    "lib/history/src/view.rs",
     "sim/check/src/",
     "sim/model/src/system/",
     "sim/oracle/src/",
     "sim/runner/src/",
 ];
 /// The code under test.
-const STORES: [&str; 4] = ["src/", "kvapi/src/", "protocols/src/", "server/src/"];
+const STORES: [&str; 4] = ["src/", "lib/kvapi/src/", "lib/protocols/src/", "server/src/"];
 /// Tells the checks the shard of a key, by their own rule.
 const ADAPTER: &str = "src/shardkv/lab/mod.rs";
 /// Prints a transaction, and decides nothing.
@@ -42,7 +42,7 @@ struct SharedItem {
 }
 
 fn shared_items(tree: &[Source]) -> Vec<SharedItem> {
-    let files = tree.iter().filter(|source| source.path.starts_with("kvapi/src/"));
+    let files = tree.iter().filter(|source| source.path.starts_with("lib/kvapi/src/"));
     let mut found = Vec::new();
     let mut add = |visibility: &Visibility, owner: &str, name: &syn::Ident, arity| {
         if matches!(visibility, Visibility::Public(_)) {
@@ -139,7 +139,7 @@ pub(super) fn assert_no_shared_logic(tree: &[Source]) {
 fn a_check_may_use_the_types_of_the_stores_but_not_their_logic() {
     let api = "pub const MAX: u8 = 1; pub fn sum() {} \
                impl Txn { pub fn new() {} pub fn keys(&self) {} pub fn is_long(&self) {} }";
-    let shared = shared_items(&[Source::new("kvapi/src/lib.rs", api)]);
+    let shared = shared_items(&[Source::new("lib/kvapi/src/lib.rs", api)]);
     let count = |path, code: &str| {
         uses(&Source::new(path, &format!("fn f() {{ {code}; }}")), &shared).len()
     };

@@ -28,10 +28,10 @@ pub struct Code {
 }
 
 impl Source {
-    /// Whether the file is in `tests/compat/RELEASE`. A release has written these files, so today's
+    /// Whether the file is in `tests/stored/RELEASE`. A release has written these files, so today's
     /// style does not apply.
     pub fn is_frozen(&self) -> bool {
-        self.path.strip_prefix("tests/compat/").is_some_and(|rest| rest.contains('/'))
+        self.path.strip_prefix("tests/stored/").is_some_and(|rest| rest.contains('/'))
     }
 
     /// Parses the text if the path ends with `.rs` and the file is neither frozen nor generated.

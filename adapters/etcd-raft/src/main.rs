@@ -7,7 +7,7 @@ mod settings;
 mod system;
 mod wire;
 
-use sim_go_library::internal::GoLibrary;
+use sim_go::library::GoLibrary;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -8,7 +8,7 @@ use futures::channel::oneshot;
 use futures::future::BoxFuture;
 use labrpc::lock;
 use sim::prelude::{Booted, Env, Index, NodeId, PeerSetup, RaftPeer, Term};
-use sim_go_library::internal::LibraryNode;
+use sim_go::library::LibraryNode;
 use sim_library::{KvService, LogId, LogStore, MemberChange, next_change};
 use sim_wasm::{GuestFrame, GuestInput};
 use std::sync::Arc;

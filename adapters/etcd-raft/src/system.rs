@@ -2,10 +2,10 @@
 
 use crate::{server, settings, wire};
 use futures::future::BoxFuture;
-use sim::internal::UserProgram;
+use sim::UserProgram;
 use sim::prelude::*;
 use sim::system::{Dialect, Difference, SystemOptions};
-use sim_go_library::internal::LibraryNode;
+use sim_go::library::LibraryNode;
 use sim_library::RaftLibrary;
 
 pub(crate) struct EtcdRaft(pub(crate) LibraryNode);

@@ -1,9 +1,9 @@
 //! Builds the module of a checkout, and explains the errors that only our build has.
 
 use crate::files::read;
-use sim::internal::LockPlace;
+use sim::LockPlace;
 use sim_wasm::GoBuild;
-use sim_wasm::internal::{ProbeSetup, ProbedModule};
+use sim_wasm::{ProbeSetup, ProbedModule};
 use std::path::{Path, PathBuf};
 
 pub(crate) struct CheckoutBuild {

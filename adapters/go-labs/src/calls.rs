@@ -5,9 +5,9 @@ use crate::answers::LastAnswers;
 use bytes::Bytes;
 use labrpc::sim::DropReason;
 use labrpc::{Env, Kind, NodeId, lock};
-use sim::internal::CodeAct;
+use sim::CodeAct;
 use sim::system::black_box::Referee;
-use sim_wasm::internal::GuestProbes;
+use sim_wasm::GuestProbes;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 

@@ -56,19 +56,15 @@ pub fn select(directory: &Path) -> Result<Vec<Suite>, String> {
     Ok(suites)
 }
 
-/// For the packages of shardlab. These items may change in any release.
-#[doc(hidden)]
-pub mod internal {
-    /// Like [`select`](crate::select), with all labs and with delays at locks. Builds nothing: a
-    /// suite runs only after `UserProgram::build`.
-    ///
-    /// # Errors
-    /// A message for the user.
-    pub fn select_all(directory: &std::path::Path) -> Result<Vec<crate::Suite>, String> {
-        let program = crate::read(directory, true)?;
-        crate::announce(program, directory);
-        Ok(crate::system::suites(program))
-    }
+/// Like [`select`](crate::select), with all labs and with delays at locks. Builds nothing: a
+/// suite runs only after `UserProgram::build`.
+///
+/// # Errors
+/// A message for the user.
+pub fn select_all(directory: &std::path::Path) -> Result<Vec<crate::Suite>, String> {
+    let program = crate::read(directory, true)?;
+    crate::announce(program, directory);
+    Ok(crate::system::suites(program))
 }
 
 fn read(directory: &Path, has_delays: bool) -> Result<&'static GoProgram, String> {

@@ -7,8 +7,8 @@ use crate::go_text::compact;
 use crate::imports::UsedFile;
 use crate::labs::{Design, Lab};
 use crate::{counters, extensions, imports, registrations};
-use sim_wasm::internal::{PROBE_PACKAGE, ProbeSetup};
 use sim_wasm::{GUEST_PACKAGE, GoBuild};
+use sim_wasm::{PROBE_PACKAGE, ProbeSetup};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 

@@ -6,7 +6,7 @@ use crate::labs::Lab;
 use crate::overlay;
 use labrpc::lock;
 use serde::{Deserialize, Serialize};
-use sim::internal::LockPlace;
+use sim::LockPlace;
 use sim::prelude::{Kind, MessageClass};
 use sim_wasm::GuestModule;
 use std::collections::BTreeMap;
@@ -100,7 +100,7 @@ impl GoProgram {
         _ = self.modules[lab as usize].set((module, facts.clone()));
         all.insert(lab, facts);
         drop(all);
-        sim::internal::replace_handover(GUEST, &self.handover());
+        sim::replace_handover(GUEST, &self.handover());
         Ok(())
     }
 

@@ -8,16 +8,16 @@ use crate::services::GoServices;
 use crate::{gob, lessons, raft};
 use futures::future::BoxFuture;
 use labrpc::settings::FileSystem;
-use sim::internal::{LockPlace, UserProgram};
 use sim::oracle::Violation;
 use sim::prelude::*;
 use sim::system::black_box::BlackBox;
 use sim::system::{SystemOptions, Wording};
-use sim_streams::internal::requests;
-use sim_wasm::internal::DATA_RACE;
+use sim::{LockPlace, UserProgram};
+use sim_streams::requests;
+use sim_wasm::DATA_RACE;
 use sim_wasm::{GUEST_CHECKS, GuestModule};
 use std::sync::Arc;
-use tester::internal::JOB_SCENARIOS;
+use tester::JOB_SCENARIOS;
 
 struct GoSystem {
     part: GoPart,
@@ -88,7 +88,7 @@ impl UserProgram for GoSystem {
     fn tolerates_delays(&self, plan: &Plan) -> bool {
         match &self.tests {
             LabTests::Services(services) => services.tolerates_delays(plan),
-            _ => sim::internal::LockDelay::is_fair_in(plan),
+            _ => sim::LockDelay::is_fair_in(plan),
         }
     }
 
@@ -153,7 +153,7 @@ impl SystemUnderTest for GoSystem {
         options
     }
 
-    sim::internal::released_option_methods!(SystemUnderTest);
+    sim::released_option_methods!(SystemUnderTest);
 
     fn adapt_plan(&self, plan: &mut Plan) {
         match &self.tests {

@@ -11,9 +11,9 @@ use shardlab_labs::shard::key_to_shard;
 use sim::oracle::Violation;
 use sim::prelude::*;
 use sim::system::Wording;
-use sim_wasm::internal::DATA_RACE;
+use sim_wasm::DATA_RACE;
 use std::cmp::Reverse;
-use tester::internal::name_shard;
+use tester::name_shard;
 
 /// The name of a file that we replace, the first part in which it matters, and the checks whose
 /// verdict a student's change of that file could turn.

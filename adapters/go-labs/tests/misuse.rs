@@ -69,7 +69,7 @@ fn run(scenario: &str, bug: &str, record: Record) -> Option<RunReport> {
 
 fn key_events(report: &RunReport) -> String {
     let timeline = report.timeline();
-    let story = sim::timeline::internal::Story::of(&timeline, None).within(|it| it.len() <= 8);
+    let story = sim::timeline::Story::of(&timeline, None).within(|it| it.len() <= 8);
     story.into_iter().map(|at| timeline.sentence(at) + "\n").collect()
 }
 

@@ -1,11 +1,11 @@
 //! The solution in `go/raft1` passes, and each of its planted mistakes fails.
 
-use sim::internal::run_spec;
 use sim::plan::Plan;
+use sim::run_spec;
 use sim::runner::{Record, run_plan};
 use sim::scenario::Suite;
 use sim::shrink::{Options, Runner, shrink};
-use sim::timeline::internal::Excerpt;
+use sim::timeline::Excerpt;
 use sim::timeline::{EventKind, TimelineEvent};
 use std::sync::LazyLock;
 use std::time::Duration;

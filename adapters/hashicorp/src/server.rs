@@ -11,7 +11,7 @@ use futures::channel::oneshot;
 use futures::future::BoxFuture;
 use labrpc::{Role, lock};
 use sim::prelude::{Booted, Env, Index, NodeId, NodeSet, PeerSetup, RaftPeer, Term};
-use sim_go_library::internal::LibraryNode;
+use sim_go::library::LibraryNode;
 use sim_library::{KvService, LogId, LogStore, MemberChange, next_change};
 use sim_wasm::GuestInput;
 use std::sync::Arc;

@@ -4,7 +4,7 @@ use crate::frames::{self, ANSWER, ENTRY, SNAPSHOT, VOTE};
 use crate::state::{GoServer, GoServerNotes};
 use bytes::Bytes;
 use labrpc::{EntryPayload, Event, Index, Members, NodeId, Term};
-use sim::timeline::internal::SimulatorNote;
+use sim::timeline::SimulatorNote;
 use sim_library::{LogRecord, StoredEntry, StoredSnapshot};
 use sim_wasm::GuestFrame;
 

@@ -56,7 +56,7 @@ impl RaftLibrary for OpenraftTen {
                 "`docs::protocol::replication::snapshot_replication`",
             )
             .with(Difference::LeaseRefusesVotes, "`docs::protocol::replication::leader_lease`")
-            .with(Difference::QueuedRequests, "`docs::internal::threading`")
+            .with(Difference::QueuedRequests, "`docs::threading`")
             .with(Difference::RefusalKeepsTerm, "`Engine::handle_vote_req`")
             .with(Difference::TransferEndsLeases, "`Raft::handle_transfer_leader`")
             .with(Difference::TransferIsFinal, "`Engine::elect_if_due`")

@@ -55,7 +55,7 @@ impl RaftLibrary for Openraft {
                 "`docs::protocol::replication::snapshot_replication`",
             )
             .with(Difference::LeaseRefusesVotes, "`docs::protocol::replication::leader_lease`")
-            .with(Difference::QueuedRequests, "`docs::internal::threading`")
+            .with(Difference::QueuedRequests, "`docs::threading`")
             .with(Difference::RefusalKeepsTerm, "`Engine::handle_vote_req`");
         options.own_settings = settings::ALL;
         options.survives_fork = true;

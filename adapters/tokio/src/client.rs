@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use labrpc::lock;
 use sim_model::system::black_box::Referee;
-use sim_streams::internal::{
+use sim_streams::{
     MethodCall, MethodCaller, MethodOutcome, STORE_CALLS, ServerLoad, shown,
 };
 use std::collections::{BTreeMap, BTreeSet};

@@ -5,7 +5,7 @@ use labrpc::{Time, lock};
 use serde::{Deserialize, Serialize};
 use sim_model::checks::CheckInfo;
 use sim_model::system::{CheckFailures, RunChecker};
-use sim_streams::internal::{Segment, SegmentContent};
+use sim_streams::{Segment, SegmentContent};
 use sim_triage::layout::format_count;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};

@@ -50,7 +50,7 @@ pub use boot::BootRuntime;
 pub use client::{NotExecuted, ServiceResult};
 pub use machine::wall_clock;
 pub use service::TokioService;
-pub use sim_streams::internal::FaultKind as ServerFault;
+pub use sim_streams::FaultKind as ServerFault;
 pub use system::ServiceNode;
 
 #[cfg(feature = "process")]

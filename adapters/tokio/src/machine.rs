@@ -7,7 +7,7 @@ use futures::task::AtomicWaker;
 use labrpc::settings::{CONNECTION_RESETS, LINUX_TCP};
 use labrpc::{Env, Time, lock};
 use sim_model::system::black_box::Referee;
-use sim_streams::internal::StreamHost;
+use sim_streams::StreamHost;
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;

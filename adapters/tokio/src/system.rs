@@ -10,11 +10,11 @@ use futures::future::BoxFuture;
 use labrpc::settings::{FileSystem, LINUX_TCP};
 use labrpc::{Direction, Env, Kind, NodeId, lock};
 use sim_model::checks::CheckInfo;
-use sim_model::internal::{LockPlace, UserProgram};
+use sim_model::{LockPlace, UserProgram};
 use sim_model::plan::{OwnSetting, Plan};
 use sim_model::system::black_box::{BlackBox, BlackBoxClient, BlackBoxRun, LeaderProbe, Referee};
 use sim_model::system::{BugInfo, SystemOptions};
-use sim_streams::internal::{
+use sim_streams::{
     LoadChecks, ServerClient, ServerLoad, ServerWorkload, host_name, plans, requests,
 };
 use std::sync::{Arc, Mutex};

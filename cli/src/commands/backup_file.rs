@@ -4,7 +4,7 @@ use super::{CliError, CliResult, print};
 use server::backup::BackupError;
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
-use userio::internal::{RereadableInput, STANDARD_INPUT, STANDARD_OUTPUT, is_standard_output};
+use userio::{RereadableInput, STANDARD_INPUT, STANDARD_OUTPUT, is_standard_output};
 
 fn or_standard<'a>(file: &'a Path, stream: &'static str) -> &'a Path {
     if file.as_os_str() == "-" { Path::new(stream) } else { file }

@@ -13,7 +13,7 @@ use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use userio::internal::{FileDraft, WriteRule};
+use userio::{FileDraft, WriteRule};
 
 const HELP: &str = "\
 Without --rate, each client starts its next operation when the previous one completes (a closed
@@ -109,7 +109,7 @@ pub fn bench(args: BenchArgs) -> CliResult {
     // itself.
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = runtime.map_err(runtime_error)?;
-    let result = server::internal::block_on(&runtime, run(args));
+    let result = server::block_on(&runtime, run(args));
     // Do not wait for operations in flight.
     runtime.shutdown_background();
     result

@@ -3,7 +3,7 @@
 use super::CliError;
 use super::progress::note;
 use server::client::Client;
-use server::internal::urgent_disk_problems;
+use server::urgent_disk_problems;
 
 /// Runs a step of a command. If it times out, warns about each disk that is full or has stalled.
 pub(super) async fn with_disk_warnings<T, E: Into<CliError>>(

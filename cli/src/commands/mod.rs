@@ -23,7 +23,7 @@ mod value;
 use clap::{ArgMatches, FromArgMatches, Subcommand};
 use clap_complete::Shell;
 use server::client::ClientError;
-use shardlab::internal::ProcedureError;
+use shardlab::ProcedureError;
 use std::fmt;
 use std::io::Write;
 use std::process::ExitCode;
@@ -76,7 +76,7 @@ type CliResult = Result<(), CliError>;
 
 impl CliError {
     fn no_room() -> CliError {
-        CliError::failed(format!("not executed: {}", server::internal::NO_ROOM))
+        CliError::failed(format!("not executed: {}", server::NO_ROOM))
     }
 
     fn failed(message: impl fmt::Display) -> CliError {
@@ -207,7 +207,7 @@ fn runtime_error(error: std::io::Error) -> CliError {
 
 fn block_on(command: impl Future<Output = CliResult>) -> CliResult {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    server::internal::block_on(&runtime.map_err(runtime_error)?, command)
+    server::block_on(&runtime.map_err(runtime_error)?, command)
 }
 
 /// Writes to standard output. A closed pipe is not an error: its reader needs no more output.

@@ -8,7 +8,7 @@ use super::tls_args::TlsArgs;
 use super::{CliError, CliResult, block_on, print};
 use bytesize::ByteSize;
 use clap::{Parser, Subcommand};
-use server::internal::ClusterDocument;
+use server::ClusterDocument;
 use server::{ClusterConfig, ConfigError, NodeConfig, node};
 use shardlab::rsm::storage::ScrubReport;
 use std::path::PathBuf;

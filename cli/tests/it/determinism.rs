@@ -1,11 +1,11 @@
 //! Runs are deterministic: the plan alone determines the digest, even in another process or with a
 //! trace. The regression plans of fixed bugs pass.
 
-use sim::internal::{RunSpec, run_spec};
 use sim::lin::{Limits, Verdict};
 use sim::oracle::Mark;
 use sim::runner::{Record, RunSummary};
 use sim::scenario::{Scenario, Suite};
+use sim::{RunSpec, run_spec};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::Command;
@@ -150,10 +150,8 @@ fn regression_plans_pass_and_still_cover_their_situations() {
                 assert!(trace.split_once(first).is_some_and(|it| it.1.contains(second)), "{trace}");
             }
             Proof::HardHistory => {
-                let verdict = sim::internal::check_store(
-                    (&report.history).into(),
-                    Limits { memory: 32 << 20 },
-                );
+                let verdict =
+                    sim::check_store((&report.history).into(), Limits { memory: 32 << 20 });
                 assert!(matches!(verdict, Verdict::Unknown(_)), "{name}: {verdict}");
             }
             Proof::Bug(..) if !cfg!(feature = "zoo") => {}
@@ -199,9 +197,8 @@ fn every_regression_plan_has_a_proof() {
 }
 
 fn scenarios() -> Vec<(Arc<Suite>, Scenario)> {
-    let suites = shardlab::internal::suites_with_operators()
-        .into_iter()
-        .chain(course::all_reference_suites());
+    let suites =
+        shardlab::suites_with_operators().into_iter().chain(course::all_reference_suites());
     let of = |suite: Arc<Suite>| {
         suite.scenarios.clone().into_iter().map(move |scenario| (suite.clone(), scenario))
     };

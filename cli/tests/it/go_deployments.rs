@@ -3,7 +3,7 @@
 use crate::go_servers::{copy_of, edit, lab};
 use std::path::Path;
 
-const BROKER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../sim/go-servers/broker");
+const BROKER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../sim/go/broker");
 
 /// Runs a command with a changed description, and restores that.
 #[track_caller]

@@ -55,17 +55,6 @@ fn an_engineer_gets_from_an_unchanged_server_to_its_lost_write_and_to_a_pass() {
 }
 
 #[test]
-fn the_store_of_each_release_still_runs() {
-    let stores = crate::compat::releases().into_iter().map(|release| release.join("go-store"));
-    let stores = Vec::from_iter(stores.filter(|store| store.exists()));
-    assert!(!stores.is_empty(), "no release has `go-store`");
-    for store in stores {
-        let Some(home) = copy_of(&store) else { return };
-        lab(home.path(), "replay kills", 0, &[]);
-    }
-}
-
-#[test]
 fn servers_that_nobody_reaches_or_that_exit_do_not_pass() {
     let Some(home) = copy_of_store() else { return };
     let home = home.path();

@@ -3,9 +3,6 @@
 
 mod command_tree;
 mod commands;
-mod compat;
-mod compat_commands;
-mod compat_versions;
 #[cfg(feature = "zoo")]
 mod course;
 mod debugging;
@@ -24,6 +21,8 @@ mod report;
 mod ring_operators;
 #[cfg(feature = "zoo")]
 mod shrink;
+mod stored;
+mod stored_versions;
 #[cfg(feature = "zoo")]
 mod timelines;
 #[cfg(feature = "zoo")]

@@ -4,12 +4,12 @@
 
 use crate::go_labs::shell;
 use serde_json::Value;
-use sim::internal::FaultKind::{self, *};
+use sim::FaultKind::{self, *};
 use std::fs;
 use std::ops::Range;
 use std::path::Path;
 
-const STORE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../sim/go-servers/planted");
+const STORE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../sim/go/planted");
 
 /// Each bug, with the kind of fault that exposes it.
 const BUGS: &[(&str, FaultKind)] = &[

@@ -2,7 +2,7 @@
 
 use crate::sandbox::{Sandbox, args, has_tool, wait_until};
 use server::client::Client;
-use server::internal::fullest_neighbor;
+use server::fullest_neighbor;
 
 /// What holds for `$store backup` and `$store restore`, on a store in `data` that has the key `k`.
 const FILES_AND_PIPES: &str = r#"
@@ -26,7 +26,7 @@ const FILES_AND_PIPES: &str = r#"
 
 fn drafts(sandbox: &Sandbox) -> usize {
     let names = std::fs::read_dir(&sandbox.root).unwrap().map(|it| it.unwrap().file_name());
-    names.filter(|name| userio::internal::is_draft(name)).count()
+    names.filter(|name| userio::is_draft(name)).count()
 }
 
 fn endpoint(sandbox: &Sandbox) -> String {

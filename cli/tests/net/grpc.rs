@@ -1,13 +1,11 @@
 //! gRPC on real clusters: with grpcurl, with the package for Python, and with malformed calls.
 
-use crate::compat::fixture::of_releases;
 use crate::grpc_client::{
     ABORTED, DEADLINE_EXCEEDED, GrpcClient, INVALID_ARGUMENT, OK, UNIMPLEMENTED, UNKNOWN, framed,
 };
 use crate::http_client::get;
 use crate::sandbox::{Sandbox, TIMEOUT, args, free_http_ports, has_tool, text, wait_until};
 use server::{ClusterConfig, GrpcConfig};
-use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -46,17 +44,12 @@ fn assert_has(output: &str, expected: &str) {
 }
 
 pub fn run_python(sandbox: &Sandbox, module: &str) {
-    run_python_in(sandbox, &in_checkout("clients/python/tests"), module, None);
-}
-
-/// `client` is the source of a package that takes the place of the installed one.
-fn run_python_in(sandbox: &Sandbox, dir: &Path, module: &str, client: Option<PathBuf>) {
+    let dir = &in_checkout("server/python/tests");
     let Some(python) = std::env::var_os("SHARDLAB_PYTHON") else {
-        return testkit::tool::skip("set SHARDLAB_PYTHON to a Python that has clients/python");
+        return testkit::tool::skip("set SHARDLAB_PYTHON to a Python that has server/python");
     };
     let mut command = Command::new(python);
     command.args(["-B", "-m", "unittest"]).args(args(module)).current_dir(dir);
-    command.envs(client.map(|source| ("PYTHONPATH", source)));
     command.env("SHARDLAB", env!("CARGO_BIN_EXE_shardlab")).env_remove("SHARDLAB_ENDPOINT");
     let output = command.env("SHARDLAB_DIR", sandbox.root.join("data")).output().unwrap();
     println!("{}{}", text(&output.stdout), text(&output.stderr));
@@ -79,11 +72,11 @@ fn the_descriptors_are_compiled_from_the_proto_file() {
     }
     let file = tempfile::NamedTempFile::new().unwrap();
     let mut command = Command::new("grpcurl");
-    command.current_dir(in_checkout("proto")).args(args("-proto shardlab/v1/kv.proto"));
+    command.current_dir(in_checkout("server/proto")).args(args("-proto shardlab/v1/kv.proto"));
     let output = command.arg("-protoset-out").arg(file.path()).arg("list").output().unwrap();
     assert!(output.status.success(), "{}", text(&output.stderr));
     let compiled = fs::read(file).unwrap();
-    for folder in ["server/src/gateway/grpc", "clients/python/src/shardlab"] {
+    for folder in ["server/src/gateway/grpc", "server/python/src/shardlab"] {
         let copy = in_checkout(folder).join("kv.binpb");
         if std::env::var_os("UPDATE_PAGES").is_some() {
             fs::write(&copy, &compiled).unwrap();
@@ -105,46 +98,6 @@ fn the_python_client_bears_slow_and_broken_links() {
 #[test]
 fn the_library_of_python_can_use_gzip_and_the_whole_of_the_standard_services() {
     run_python(&start("grpc-standard", "--replicas 1 --grpc"), "test_standard");
-}
-
-#[test]
-fn the_python_program_of_each_release_works_with_its_own_client_and_with_todays() {
-    for python in of_releases("python") {
-        for client in [Some(python.join("src")), None] {
-            let sandbox = start("grpc-released", "--replicas 1 --grpc");
-            // One test of release bc1616d2 demands that a node refuses its 33rd watcher.
-            let source = fs::read_to_string(python.join("tests/test_client.py")).unwrap();
-            let tests = source.split("def test_").skip(1).filter_map(|it| it.split('(').next());
-            let tests = tests.filter(|name| *name != "a_node_limits_its_watchers_until_one_leaves");
-            let options: String = tests.map(|name| format!("-k test_{name} ")).collect();
-            run_python_in(&sandbox, &python.join("tests"), &(options + "test_client"), client);
-        }
-    }
-}
-
-/// Each declaration of a `.proto` file, after those that contain it.
-fn declarations(proto: &str) -> BTreeSet<String> {
-    let (mut outer, mut found) = (Vec::new(), BTreeSet::new());
-    for line in proto.lines().filter_map(|line| line.split("//").next()).map(str::trim) {
-        if line.ends_with('{') {
-            outer.push(line);
-        } else if line == "}" {
-            outer.pop();
-        } else if !line.is_empty() {
-            found.insert(format!("{} {line}", outer.join(" ")));
-        }
-    }
-    found
-}
-
-#[test]
-fn the_proto_file_keeps_each_declaration_of_each_release() {
-    let read = |file: PathBuf| declarations(&fs::read_to_string(file).unwrap());
-    let today = read(in_checkout("proto/shardlab/v1/kv.proto"));
-    assert!(today.contains("message Condition { oneof test { uint64 tag = 3;"));
-    for released in of_releases("kv.proto").into_iter().map(read) {
-        assert_eq!(&released - &today, BTreeSet::new());
-    }
 }
 
 #[test]

@@ -6,7 +6,6 @@
 mod backup_files;
 mod browser;
 mod cluster;
-mod compat;
 mod config_files;
 mod dashboard;
 mod full_disk;
@@ -41,6 +40,7 @@ mod scripting;
 mod smoke;
 mod stalled_disk;
 mod storage;
+mod stored;
 mod tls;
 mod tls_everywhere;
 mod torture;

@@ -22,7 +22,7 @@ fn promtool(args: &[&str], input: &str) -> Option<Output> {
         return None;
     }
     let mut command = Command::new("promtool");
-    command.args(args).current_dir(repository().join("deploy"));
+    command.args(args).current_dir(repository().join("server/deploy"));
     let command = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().unwrap();
     // Dropping the pipe closes it. Some commands read no input.
@@ -91,7 +91,7 @@ fn metrics_rise_by_what_a_node_has_done() {
 
 #[test]
 fn promtool_accepts_the_alerts_and_the_expressions_of_the_dashboard() {
-    let dashboard = repository().join("deploy/grafana-dashboard.json");
+    let dashboard = repository().join("server/deploy/grafana-dashboard.json");
     let dashboard: Value = serde_json::from_slice(&std::fs::read(dashboard).unwrap()).unwrap();
     let panels = dashboard["panels"].as_array().unwrap().iter();
     let targets = panels.filter_map(|panel| panel["targets"].as_array()).flatten();

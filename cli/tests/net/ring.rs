@@ -3,8 +3,8 @@
 //! A write fails after one second, so these tests share the machine only with each other.
 
 use crate::browser::Browser;
-use crate::compat::fixture::Fixture;
 use crate::sandbox::{Sandbox, args, free_http_ports, has_tool, text, wait_until};
+use crate::stored::fixture::Fixture;
 use serde_json::Value;
 use std::path::Path;
 

@@ -2,7 +2,7 @@
 
 use crate::browser::Browser;
 use crate::sandbox::{Sandbox, args, wait_until};
-use history::internal::escaped;
+use history::escaped;
 use labrpc::{Members, NodeId};
 use serde_json::{Value, json};
 use sim::oracle::LogView;

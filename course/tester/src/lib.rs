@@ -28,29 +28,23 @@ pub mod workload;
 pub use raft::raft_scenarios;
 pub use sim::serializability;
 
-/// For the packages of shardlab. These items may change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::exact_put::ExactPut;
-    pub use crate::key_group::KeyGroup;
-    pub use crate::kvraft::counter::{CounterOp, CounterRun, CounterServer};
-    pub use crate::kvraft::sizes::StoredSizes;
-    pub use crate::kvraft::{TESTS as REPLICATED_TESTS, store::ReplicatedKvOp};
-    pub use crate::kvsrv::{LockStep, SingleKvOp, TESTS as SINGLE_TESTS};
-    pub use crate::lessons::name_shard;
-    pub use crate::mapreduce::{
-        CHECKS as JOB_CHECKS, COORDINATOR, JobLayout, JobProcess, JobProgram, JobPrograms,
-        ProcessEnd, SCENARIOS as JOB_SCENARIOS, begin as begin_job, check_plan as check_job_plan,
-    };
-    pub use crate::service_faults::{FaultSeries, millis_in, without_replies};
-    pub use crate::services::{
-        ControllerHandle, KeyClient, KeyStore, LockHandle, ServerRole, ServiceRun, ServiceTests,
-        Services,
-    };
-    pub use crate::shard::{
-        CONFIG_STORE, FIRST_GROUP, KEY_GROUP, TESTS as SHARDED_TESTS, ops::ShardOp,
-    };
-}
+pub use exact_put::ExactPut;
+pub use key_group::KeyGroup;
+pub use kvraft::counter::{CounterOp, CounterRun, CounterServer};
+pub use kvraft::sizes::StoredSizes;
+pub use kvraft::{TESTS as REPLICATED_TESTS, store::ReplicatedKvOp};
+pub use kvsrv::{LockStep, SingleKvOp, TESTS as SINGLE_TESTS};
+pub use lessons::name_shard;
+pub use mapreduce::{
+    CHECKS as JOB_CHECKS, COORDINATOR, JobLayout, JobProcess, JobProgram, JobPrograms, ProcessEnd,
+    SCENARIOS as JOB_SCENARIOS, begin as begin_job, check_plan as check_job_plan,
+};
+pub use service_faults::{FaultSeries, millis_in, without_replies};
+pub use services::{
+    ControllerHandle, KeyClient, KeyStore, LockHandle, ServerRole, ServiceRun, ServiceTests,
+    Services,
+};
+pub use shard::{CONFIG_STORE, FIRST_GROUP, KEY_GROUP, TESTS as SHARDED_TESTS, ops::ShardOp};
 
 use shardlab_labs::{FullSubmission, Submission};
 use sim::scenario::Suite;

@@ -44,7 +44,7 @@ impl BlackBox for SubmittedLab {
         PartUnderTest::options()
     }
 
-    sim::internal::released_option_methods!(BlackBox);
+    sim::released_option_methods!(BlackBox);
 
     fn wording(&self) -> Option<&dyn sim::system::Wording> {
         Some(&self.under_test)

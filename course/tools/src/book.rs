@@ -111,6 +111,6 @@ fn write_bug(name: &str, directory: &Path) -> Result<(), String> {
 fn write(file: &Path, text: &str) -> Result<(), String> {
     let parent = file.parent().expect("the file is in the book's directory");
     fs::create_dir_all(parent)
-        .and_then(|()| userio::internal::write_file(file, text))
+        .and_then(|()| userio::write_file(file, text))
         .map_err(|error| format!("cannot write `{}`: {error}", file.display()))
 }

@@ -100,7 +100,7 @@ pub fn compare(args: &BugCostsArgs) -> Result<u8, String> {
             "# What each planted bug costs\n\n`shardlab course bugs --out FILE` writes this \
              page.\n\n{summary}\n{COLUMNS}\n{table}\n{MODEL}"
         );
-        userio::internal::write_file(out, page)
+        userio::write_file(out, page)
             .map_err(|why| format!("cannot write `{}`: {why}", out.display()))?;
     }
     Ok(exit_code(&costs))

@@ -68,16 +68,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_packaged_crate_has_a_link_to_each_carried_file() {
-        let links = Path::new(env!("CARGO_MANIFEST_DIR")).join("packaged");
-        for (name, content) in FILES {
-            let link = links.join(name.replace("Cargo.toml", "Cargo.toml.txt"));
-            let is_linked = std::fs::read(link).is_ok_and(|linked| linked == *content);
-            assert!(is_linked, "`course/tools/packaged` has no link that leads to `{name}`");
-        }
-    }
-
-    #[test]
     fn the_program_carries_the_chapters_but_not_the_answers() {
         assert!(files().contains_key(Path::new("course/book/src/parts/3a.md")));
         assert_eq!(FILES.iter().find(|(name, _)| name.contains("answers")), None);

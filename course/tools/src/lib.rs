@@ -5,7 +5,6 @@ mod bug_costs;
 mod cache;
 mod carried;
 mod cli;
-mod compat;
 mod counterexample;
 pub mod grader;
 mod handout;
@@ -19,8 +18,6 @@ mod selection;
 pub mod skeleton;
 
 pub use cli::{add_commands, execute};
-#[doc(hidden)]
-pub use compat::{ABOUT, command, main};
 
 /// The suites of labs 2 to 5, for the reference solution.
 pub fn reference_suites() -> Vec<sim::scenario::Suite> {

@@ -24,7 +24,7 @@ pub fn write_tree(dir: &Path, files: &FileTree) -> Result<(), String> {
     for (name, content) in files {
         let file = dir.join(name);
         fs::create_dir_all(file.parent().unwrap_or(dir))
-            .and_then(|()| userio::internal::write_file(&file, content))
+            .and_then(|()| userio::write_file(&file, content))
             .map_err(|why| format!("cannot write `{}`: {why}", file.display()))?;
     }
     Ok(())

@@ -1,8 +1,6 @@
 //! The formats and names of earlier releases. This module converts them to today's, so that no
 //! other module knows them.
 
-#[doc(hidden)]
-pub mod api;
 mod joint_voters;
 #[cfg(feature = "net")]
 pub(crate) mod release_mark;

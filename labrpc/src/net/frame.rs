@@ -16,9 +16,6 @@ use std::io;
 use std::time::Duration;
 use tokio_util::codec::{Decoder, Encoder};
 
-#[doc(hidden)]
-pub use crate::compat::api::items::net_frame::*;
-
 /// Size of the header in bytes: direction (1), call (8) and kind (8).
 const HEAD: usize = 17;
 /// Maximum allocation for data that has not arrived.

@@ -48,9 +48,6 @@ use std::time::Duration;
 use subtle::ConstantTimeEq;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-#[doc(hidden)]
-pub use crate::compat::api::items::net_handshake::*;
-
 /// Version of the protocol between nodes, handshake included.
 const VERSION: u16 = 4;
 const MAGIC: [u8; 8] = *b"shardlab";

@@ -125,9 +125,6 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::runtime::Handle;
 
-#[doc(hidden)]
-pub use crate::compat::api::items::net::*;
-
 /// Why a host did not start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
@@ -336,23 +333,17 @@ impl Drop for Host {
     }
 }
 
-/// For the packages of shardlab. These items may change in any release.
-#[doc(hidden)]
-pub mod internal {
-    use super::{Host, NodeId, Tls, TlsError};
+/// How long the oldest write or sync of a host has been pending; zero if there is none.
+pub fn longest_disk_wait(host: &Host) -> std::time::Duration {
+    host.env.disk.counts.pending.longest_wait()
+}
 
-    /// How long the oldest write or sync of a host has been pending; zero if there is none.
-    pub fn longest_disk_wait(host: &Host) -> std::time::Duration {
-        host.env.disk.counts.pending.longest_wait()
-    }
-
-    /// Checks a certificate as the node does when it starts.
-    ///
-    /// # Errors
-    /// [`TlsError`] if peers would reject it.
-    pub fn check_certificate(tls: &Tls, cluster: u64, node: NodeId) -> Result<(), TlsError> {
-        tls.check(cluster, node)
-    }
+/// Checks a certificate as the node does when it starts.
+///
+/// # Errors
+/// [`TlsError`] if peers would reject it.
+pub fn check_certificate(tls: &Tls, cluster: u64, node: NodeId) -> Result<(), TlsError> {
+    tls.check(cluster, node)
 }
 
 /// A queue of requests to the admin API of a node. Reply with [`Env::reply`].

@@ -45,9 +45,6 @@ use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 use tokio_util::either::Either;
 use userio::text::{self, TextLimits};
 
-#[doc(hidden)]
-pub use crate::compat::api::items::net_tls::*;
-
 /// The first byte from a TLS client: a handshake record.
 const HANDSHAKE_RECORD: u8 = 0x16;
 /// The reply to a peer that speaks the node protocol without TLS: a fatal `handshake_failure`

@@ -41,9 +41,6 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-#[doc(hidden)]
-pub use crate::compat::api::items::persister::*;
-
 /// Version of the files' format.
 const FORMAT: u32 = 2;
 /// The file that names the owner of the directory.

@@ -95,9 +95,6 @@ use std::time::Duration;
 pub(crate) use world::BootId;
 use world::{SharedWorld, World};
 
-#[doc(hidden)]
-pub use crate::compat::api::items::sim::*;
-
 /// The parameters of a run.
 pub struct Setup {
     /// Determines the outcomes of messages and disk operations, the initial values of the clocks,

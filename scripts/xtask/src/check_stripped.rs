@@ -29,7 +29,7 @@ bytes = { version = "1", features = ["serde"] }
 bytesize = "2"
 crc32fast = "1"
 futures = { version = "0.3", default-features = false, features = ["std", "async-await"] }
-kvapi = { path = "../../kvapi" }
+kvapi = { path = "../../lib/kvapi" }
 labgob = { path = "../../labgob" }
 labrpc = { path = "../../labrpc", default-features = false, features = ["sim"] }
 redb = { version = "=4.6.0", features = ["cache_metrics"] }

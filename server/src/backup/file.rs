@@ -11,14 +11,14 @@ use crate::files::format::describe_newer;
 use bytes::Bytes;
 use labgob::frame::{self, FrameError};
 use serde::{Deserialize, Serialize};
-use shardlab::internal::cluster::{Inventory, SavedKey};
+use shardlab::operations::{Inventory, SavedKey};
 use shardlab::ring::Object;
 use shardlab::shardmaster::{MAX_SHARDS, ShardId};
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, BufReader, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
-use userio::internal::{FileDraft, WriteRule, is_stream, open_input};
+use userio::{FileDraft, WriteRule, is_stream, open_input};
 
 /// The header is this text, followed by the version of the format.
 const HEADER: &str = "shardlab backup ";

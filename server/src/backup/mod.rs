@@ -17,7 +17,7 @@ pub use saving::{save, save_available};
 
 use crate::client::ClientError;
 use serde::{Deserialize, Serialize};
-use shardlab::internal::cluster::Inventory;
+use shardlab::operations::Inventory;
 use shardlab::rsm::download::Unavailable;
 use shardlab::shardmaster::{GroupId, ShardId};
 use std::collections::BTreeSet;

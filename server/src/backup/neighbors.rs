@@ -6,7 +6,7 @@ use crate::cluster::data_dir::read_identity;
 use crate::cluster::registry::NodeInfo;
 use crate::cluster::room::ask_for_rooms;
 use crate::files::DISK;
-use shardlab::internal::cluster::ClusterAccess;
+use shardlab::operations::ClusterAccess;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -8,7 +8,7 @@ use crate::cluster::data_dir::{NodeIdentity, read_identity};
 use crate::files::running_pid;
 use crate::inspection::read_survivor;
 use futures::future::BoxFuture;
-use shardlab::internal::cluster::{BackupSink, RecoveryReport, RecoverySite, SavedKey, Survivor};
+use shardlab::operations::{BackupSink, RecoveryReport, RecoverySite, SavedKey, Survivor};
 use shardlab::shardmaster::GroupId;
 use std::io;
 use std::path::{Path, PathBuf};

@@ -4,7 +4,7 @@ use super::file::{BackupReader, Part, count};
 use super::{BackupError, Coverage, Summary};
 use crate::client::Client;
 use futures::future::BoxFuture;
-use shardlab::internal::cluster::Inventory;
+use shardlab::operations::Inventory;
 use shardlab::shardmaster::{ShardId, shard_of};
 use std::collections::BTreeSet;
 use std::path::Path;

@@ -7,7 +7,7 @@ use crate::ring::{RingConnection, RingFile};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
-use shardlab::internal::ring as procedures;
+use shardlab::ring::operations as procedures;
 use shardlab::ring::{Object, RingError};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

@@ -4,7 +4,7 @@ use super::file::{BackupReader, BackupWriter, Position, file_error, through_draf
 use super::{BackupError, Coverage, Summary};
 use crate::client::Client;
 use futures::future::BoxFuture;
-use shardlab::internal::cluster::{BackupSink, SaveError, SavedKey};
+use shardlab::operations::{BackupSink, SaveError, SavedKey};
 use shardlab::rsm::download::Unavailable;
 use std::io;
 use std::path::{Path, PathBuf};

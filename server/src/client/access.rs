@@ -8,9 +8,7 @@ use crate::cluster::status::reports_of;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use labrpc::{Env, NodeId};
-use shardlab::internal::cluster::{
-    ClusterAccess, ClusterError, ClusterProcedures, LogPage, ServerReport,
-};
+use shardlab::operations::{ClusterAccess, ClusterError, ClusterProcedures, LogPage, ServerReport};
 use shardlab::raft::EntryId;
 use shardlab::rsm::{Failure, RetryPolicy, SharedServers};
 use shardlab::shardkv::GroupSettings;

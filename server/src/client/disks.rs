@@ -6,7 +6,7 @@ use crate::cluster::disks::{DiskCondition, DiskReport};
 use crate::cluster::registry::NodeInfo;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use kvapi::internal::NO_ROOM;
+use kvapi::NO_ROOM;
 use labrpc::{NodeId, Time};
 use std::time::Duration;
 

@@ -6,7 +6,7 @@ use crate::cluster::registry::{NodeInfo, Registry};
 use crate::cluster::rollout::{self, RolloutGate};
 use bytes::Bytes;
 use labrpc::net::Host;
-use shardlab::internal::KvWrite;
+use shardlab::KvWrite;
 use shardlab::kvraft::{KvCommand, KvReply};
 use shardlab::rsm::Failure;
 use shardlab::shardmaster::{GroupId, ShardId};

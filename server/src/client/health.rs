@@ -12,7 +12,7 @@ use crate::cluster::survey::{Survey, survey};
 use futures::FutureExt;
 use futures::future::{BoxFuture, Either, select};
 use labrpc::{Env, NodeId, lock};
-use shardlab::internal::ShardKvMachine;
+use shardlab::ShardKvMachine;
 use shardlab::rsm::Request;
 use shardlab::shardkv::{self, GroupQuery};
 use shardlab::shardmaster::{self, ConfigNum, MasterQuery, ShardConfig, ShardMaster};

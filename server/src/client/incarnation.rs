@@ -4,7 +4,7 @@ use super::{Client, ClientError, ClientOptions};
 use crate::cluster::config::NodeRole;
 use crate::cluster::registry::Registry;
 use futures::future::BoxFuture;
-pub(crate) use shardlab::internal::cluster::Incarnation;
+pub(crate) use shardlab::operations::Incarnation;
 use shardlab::shardmaster::ShardConfig;
 use std::time::Duration;
 

@@ -3,7 +3,7 @@
 use super::clerks::Purpose;
 use super::{Client, ClientError};
 use bytes::Bytes;
-use kvapi::internal::{KeyOp, Transaction};
+use kvapi::{KeyOp, Transaction};
 use kvapi::{OpKind, OpResult, OpStatus, Ttl, Txn, TxnOp, TxnReply};
 use shardlab::rsm::Failure;
 use shardlab::shardkv::Clerk;

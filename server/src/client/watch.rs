@@ -6,7 +6,7 @@ use crate::cluster::config::NodeRole;
 use crate::cluster::registry::Registry;
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use shardlab::internal::cluster::{
+use shardlab::operations::{
     ChangeFeed, FeedError, FeedItem, SharedChanges, WatchPace, WatchedCluster,
 };
 pub use shardlab::operations::{InvalidCursor, WatchCursor, WatchEvent};

@@ -10,8 +10,8 @@ use super::status::Status;
 use futures::future::BoxFuture;
 use labrpc::{Env, Kind, NodeId, Time};
 use serde::{Deserialize, Serialize};
-pub(crate) use shardlab::internal::cluster::query_server as query;
-use shardlab::internal::cluster::{LogPage, RolloutStage};
+pub(crate) use shardlab::operations::query_server as query;
+use shardlab::operations::{LogPage, RolloutStage};
 use shardlab::raft::EntryId;
 
 /// The message kind of admin requests. It is part of the wire format.

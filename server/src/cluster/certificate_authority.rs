@@ -17,7 +17,7 @@
 
 use super::config::{ClusterConfig, NodeConfig};
 use labrpc::NodeId;
-use labrpc::net::internal::check_certificate;
+use labrpc::net::check_certificate;
 use labrpc::net::{Tls, TlsFiles, certificate_name};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
@@ -27,8 +27,8 @@ use std::fs::{self, DirBuilder};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
-use userio::internal::{WriteRule, write_file_as};
 use userio::text::{self, TextLimits};
+use userio::{WriteRule, write_file_as};
 
 /// The name of the client certificate.
 pub(crate) const CLIENT: &str = "client";

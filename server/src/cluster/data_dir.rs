@@ -18,7 +18,7 @@ use crate::files::{DISK, DataDirError, PID, PidLock, lock_pid};
 use labrpc::NodeId;
 use labrpc::net::create_dir_durably;
 use serde::{Deserialize, Serialize};
-use shardlab::internal::cluster::RolloutStage;
+use shardlab::operations::RolloutStage;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -248,7 +248,7 @@ fn has_others(path: &Path, expected: &[&str]) -> io::Result<bool> {
     };
     entries.try_fold(false, |any, entry| {
         let name = entry?.file_name();
-        Ok(any || !(userio::internal::is_draft(&name) || expected.iter().any(|it| name == *it)))
+        Ok(any || !(userio::is_draft(&name) || expected.iter().any(|it| name == *it)))
     })
 }
 
@@ -279,7 +279,7 @@ pub(crate) fn read_identity_file(path: &Path) -> Result<Option<NodeIdentity>, Da
 /// Writes the file atomically and durably.
 pub(crate) fn write_identity(path: &Path, identity: &NodeIdentity) -> io::Result<()> {
     let text = toml::to_string(identity).expect("an identity is valid TOML");
-    userio::internal::write_file(path.join(IDENTITY), text)
+    userio::write_file(path.join(IDENTITY), text)
 }
 
 #[derive(Serialize, Deserialize)]
@@ -299,7 +299,7 @@ pub(crate) fn record_stage(path: &Path, rollout: RolloutStage) -> Result<(), Dat
     let identity = NodeIdentity { format: NODE_FORMAT, ..found };
     let parts = [toml::to_string(&RecordedStage { rollout }), toml::to_string(&identity)];
     let text = parts.map(|part| part.expect("both are valid TOML")).concat();
-    userio::internal::write_file(path.join(IDENTITY), text)
+    userio::write_file(path.join(IDENTITY), text)
         .map_err(|error| DataDirError::Io { path: path.into(), error })
 }
 

@@ -5,7 +5,7 @@ use super::config::NodeRole;
 use super::registry::NodeInfo;
 use super::status::{Status, reports_of};
 use labrpc::NodeId;
-use shardlab::internal::cluster::GroupView;
+use shardlab::operations::GroupView;
 use std::collections::BTreeMap;
 
 /// Nodes report at slightly different times, so a smaller difference means little under load.

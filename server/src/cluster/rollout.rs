@@ -6,7 +6,7 @@ use super::registry::Registry;
 use crate::files::format::UPGRADE_PAGE;
 use labrpc::NodeId;
 use labrpc::net::Host;
-use shardlab::internal::cluster::{RolloutPeers, RolloutStage, advance_rollout};
+use shardlab::operations::{RolloutPeers, RolloutStage, advance_rollout};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! Backups in formats 1 and 2, which record neither how new a shard is nor where it came from.
 
 use crate::backup::Summary;
-use shardlab::internal::cluster::{Inventory, SavedCopy};
+use shardlab::operations::{Inventory, SavedCopy};
 use shardlab::shardmaster::{MAX_SHARDS, ShardId};
 use std::collections::BTreeSet;
 

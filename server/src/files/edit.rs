@@ -24,7 +24,7 @@ impl TomlLayout<'_> {
         // A link stays a link.
         let path = path.canonicalize().unwrap_or_else(|_| path.into());
         let edited = read_to_rewrite(&path).ok().and_then(|old| self.edit(&old, new));
-        userio::internal::write_file(&path, edited.as_deref().unwrap_or(new))
+        userio::write_file(&path, edited.as_deref().unwrap_or(new))
     }
 
     /// Changes only the values in which the normal form of `old` differs from `new`.

@@ -1,17 +1,17 @@
 //! Describes log entries for people who inspect a log.
 
 use crate::cluster::config::NodeRole;
-use history::internal::transaction_text;
 use history::quoted;
+use history::transaction_text;
 use kvapi::ClockTick;
-use kvapi::internal::Transaction;
+use kvapi::Transaction;
 use labrpc::{Members, NodeId};
 use serde::de::DeserializeOwned;
-use shardlab::internal::{GroupWrite, KvWrite};
 use shardlab::kvraft::Expect;
 use shardlab::raft::Payload;
 use shardlab::rsm::LogCommand;
 use shardlab::shardmaster::{GroupId, MasterCommand};
+use shardlab::{GroupWrite, KvWrite};
 use std::time::Duration;
 
 /// How many bytes of a key or value to show.
@@ -159,7 +159,7 @@ mod tests {
         let delete = GroupWrite::DeleteFrozenCopy { shard: ShardId(3), config: ConfigNum(0) };
         let members = Membership::of([2, 1].map(NodeId));
         let tick = GroupWrite::Ticks(vec![(ShardId(3), ClockTick { from: 1_000, to: 2_000_000 })]);
-        let batch = KvWrite::Batch(vec![kvapi::internal::KeyOp::get("a").into(); 100]);
+        let batch = KvWrite::Batch(vec![kvapi::KeyOp::get("a").into(); 100]);
         let batch = describe(&logged(&LogCommand::Sessionless(GroupWrite::Client(batch))), group);
         assert!(batch.starts_with("batch of 100: [") && batch.len() == 216, "{batch}");
         let cases = [

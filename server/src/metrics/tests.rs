@@ -199,9 +199,9 @@ fn exists(name: &str) -> bool {
 #[test]
 fn the_dashboard_the_alerts_and_the_documentation_name_only_existing_metrics() {
     let files = [
-        include_str!("../../../deploy/grafana-dashboard.json"),
-        include_str!("../../../deploy/alerts.yml"),
-        include_str!("../../../deploy/alerts_test.yml"),
+        include_str!("../../deploy/grafana-dashboard.json"),
+        include_str!("../../deploy/alerts.yml"),
+        include_str!("../../deploy/alerts_test.yml"),
         include_str!("../../../docs/reference/metrics.md"),
     ];
     let status =
@@ -220,7 +220,7 @@ fn the_dashboard_the_alerts_and_the_documentation_name_only_existing_metrics() {
 
 #[test]
 fn each_alert_says_what_is_wrong_and_what_to_do() {
-    let alerts = include_str!("../../../deploy/alerts.yml").split("- alert: ").skip(1);
+    let alerts = include_str!("../../deploy/alerts.yml").split("- alert: ").skip(1);
     let mut count = 0;
     for alert in alerts {
         let has = |key: &str| alert.contains(&format!("\n          {key}: "));

@@ -14,7 +14,7 @@ use crate::metrics::Metrics;
 use futures::FutureExt;
 use labrpc::Env;
 use labrpc::net::{AdminRequests, Counters, Host};
-use shardlab::internal::cluster::{ServerState, log_page, membership_step, server_state};
+use shardlab::operations::{ServerState, log_page, membership_step, server_state};
 use shardlab::raft::EntryId;
 use shardlab::rsm;
 use std::path::Path;

@@ -5,7 +5,7 @@ use crate::cluster::registry::NodeInfo;
 use crate::cluster::status::DiskSpace;
 use labrpc::Time;
 use labrpc::net::Host;
-use labrpc::net::internal::longest_disk_wait;
+use labrpc::net::longest_disk_wait;
 use shardlab::rsm;
 use std::path::Path;
 use std::sync::Arc;

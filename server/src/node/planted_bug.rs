@@ -2,7 +2,7 @@
 //! simulator plants the same bugs. Without the feature `zoo`, no bug can be planted.
 
 use labrpc::Tuning;
-use shardlab::internal::BugId;
+use shardlab::BugId;
 use shardlab::{shardkv, shardmaster};
 
 /// A known bug that can be planted in a node.

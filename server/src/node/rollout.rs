@@ -5,7 +5,7 @@ use crate::cluster::registry::Registry;
 use crate::cluster::rollout::{RolloutGate, advance};
 use futures::lock::Mutex;
 use labrpc::net::Host;
-use shardlab::internal::cluster::RolloutStage;
+use shardlab::operations::RolloutStage;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;

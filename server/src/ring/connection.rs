@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use labrpc::net::Host;
 use labrpc::{Env, NodeId, Time};
-use shardlab::internal::ring::RingAccess;
+use shardlab::ring::operations::RingAccess;
 use shardlab::ring::{RingClerk, RingError, RingPage, RingStatus};
 use shardlab::rsm::storage::ScrubReport;
 use std::collections::BTreeMap;

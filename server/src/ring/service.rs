@@ -154,7 +154,7 @@ impl NodeService for RingService<'_> {
         let lock = lock_pid(dir)?;
         if check_format(dir)? != Some(RING_FORMAT) {
             let text = format!("format = {RING_FORMAT}\n");
-            userio::internal::write_file(dir.join(FORMAT_FILE), text).map_err(failed)?;
+            userio::write_file(dir.join(FORMAT_FILE), text).map_err(failed)?;
         }
         Ok(lock)
     }

@@ -11,7 +11,7 @@ use crate::{ClusterConfig, StorageConfig};
 use labrpc::NodeId;
 use labrpc::net::{FIRST_CLIENT, TlsFiles};
 use serde::{Deserialize, Serialize};
-use shardlab::internal::BugId;
+use shardlab::BugId;
 use std::path::Path;
 use userio::text::{self, TextLimits};
 

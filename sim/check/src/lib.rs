@@ -48,7 +48,6 @@
 
 #![warn(missing_docs)]
 
-mod compat;
 pub mod levels;
 pub mod lin;
 pub mod serializability;
@@ -56,15 +55,11 @@ mod watch;
 #[allow(missing_docs, reason = "only `internal` exports these items")]
 mod workloads;
 
-/// For the packages of shardlab. These items may change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::levels::view::check_levels_of_view;
-    pub use crate::lin::hints::{ExecutedCall, check_hinted};
-    pub use crate::lin::view::{check_store, check_view};
-    pub use crate::workloads::logs::KafkaLog;
-    pub use crate::workloads::set::SetElements;
-}
+pub use levels::view::check_levels_of_view;
+pub use lin::hints::{ExecutedCall, check_hinted};
+pub use lin::view::{check_store, check_view};
+pub use workloads::logs::KafkaLog;
+pub use workloads::set::SetElements;
 
 pub use history;
 pub use watch::SearchWatch;

@@ -5,7 +5,7 @@ use crate::store::{self, StoreTracker};
 use futures::future::BoxFuture;
 use labrpc::persister::Directory;
 use labrpc::{Direction, Env, Kind, NodeId, settings};
-use sim_model::internal::UserProgram;
+use sim_model::UserProgram;
 use sim_model::plan::Plan;
 use sim_model::system::kv::KvSystem;
 use sim_model::system::{
@@ -140,7 +140,7 @@ impl<L: RaftLibrary> SystemUnderTest for WithStore<L> {
         options
     }
 
-    sim_model::internal::released_option_methods!(SystemUnderTest);
+    sim_model::released_option_methods!(SystemUnderTest);
 
     fn adapt_plan(&self, plan: &mut Plan) {
         self.library.adapt_plan(plan);

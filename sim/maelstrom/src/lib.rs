@@ -15,7 +15,6 @@
 mod checkers;
 mod cluster;
 mod command;
-mod compat;
 #[cfg(feature = "wasm")]
 mod module;
 mod plans;
@@ -31,5 +30,3 @@ mod wire;
 mod workload;
 
 pub use command::{add_options, execute};
-#[doc(hidden)]
-pub use compat::{ABOUT, main};

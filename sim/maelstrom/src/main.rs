@@ -3,10 +3,9 @@
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    let others =
-        || maelstrom::execute(&sim::cli::parse(maelstrom::add_options(sim::cli::command())));
-    maelstrom::main().or_else(others).unwrap_or_else(|| {
-        userio::errln!("{}", maelstrom::ABOUT);
+    let arguments = sim::cli::parse(maelstrom::add_options(sim::cli::command()));
+    maelstrom::execute(&arguments).unwrap_or_else(|| {
+        userio::errln!("error: this program needs a node to test: run lin-kv --bin FILE");
         ExitCode::from(sim::cli::USAGE)
     })
 }

@@ -4,7 +4,7 @@
 //! bound, because the program may write without end or never read.
 
 use rustix::process::{Pid, Signal, kill_process_group};
-use sim::timeline::internal::SimulatorNote;
+use sim::timeline::SimulatorNote;
 use std::collections::VecDeque;
 use std::ffi::OsString;
 use std::io::{self, Read, Write};

@@ -15,8 +15,6 @@
 )]
 
 mod catalog;
-#[cfg(any(feature = "labs", not(feature = "black-box-only")))]
-mod compat;
 mod ghost;
 #[cfg(any(feature = "labs", not(feature = "black-box-only")))]
 mod groups;
@@ -45,15 +43,11 @@ pub use {
     store::expiry::ExpiringKey,
 };
 
-/// For the packages of shardlab. These items may change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::catalog::operation_checks::OPERATION_CHECKS;
-    #[cfg(any(feature = "labs", not(feature = "black-box-only")))]
-    pub use crate::groups::backups::ProcedureStart;
-    pub use crate::ring::facts::{RingFact, RingSnapshots};
-    pub use crate::ring::losses::LossKind;
-    pub use crate::ring::waivers::waiver_scopes;
-    #[cfg(any(feature = "labs", not(feature = "black-box-only")))]
-    pub use crate::shard::operations::{ClusterOracle, OperationFinding};
-}
+pub use catalog::operation_checks::OPERATION_CHECKS;
+#[cfg(any(feature = "labs", not(feature = "black-box-only")))]
+pub use groups::backups::ProcedureStart;
+pub use ring::facts::{RingFact, RingSnapshots};
+pub use ring::losses::LossKind;
+pub use ring::waivers::waiver_scopes;
+#[cfg(any(feature = "labs", not(feature = "black-box-only")))]
+pub use shard::operations::{ClusterOracle, OperationFinding};

@@ -21,7 +21,6 @@
     allow(dead_code, unused_imports)
 )]
 
-mod compat;
 mod execution;
 mod monitor;
 mod protocols;
@@ -31,18 +30,13 @@ mod report;
 mod reports;
 mod run;
 
-/// For the packages of shardlab. These items may change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::report::{describe_waivers, history_of};
-    pub use crate::run::{record_here_until, run_chosen_fork_here, run_spec, run_spec_here};
-}
+pub use report::{describe_waivers, history_of};
+pub use run::{record_here_until, run_chosen_fork_here, run_spec, run_spec_here};
 
 pub use recording::{Record, Recording, StateSample};
 pub use report::{RunOutcome, RunReport, RunSummary};
 
-#[doc(hidden)]
-pub use {compat::record_here_until, compat::run_chosen_fork_here, run::events_of_stopped_run};
+pub use run::events_of_stopped_run;
 
 use self::protocols::protocol_of;
 use history::History;

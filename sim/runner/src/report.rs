@@ -2,10 +2,10 @@
 
 use super::recording::Recording;
 use history::History;
-use history::internal::HistoryView;
+use history::HistoryView;
 use labrpc::{Event, Time};
 use serde::{Deserialize, Serialize};
-use sim_check::internal::check_store;
+use sim_check::check_store;
 use sim_check::lin::{self, Verdict};
 use sim_model::system::Wording;
 use sim_oracle::Violation;
@@ -118,7 +118,7 @@ impl RunReport {
         });
         let lessons = self.recording.as_ref().zip(self.violation());
         if let Some(lessons) = lessons.and_then(|(run, violation)| run.lessons(violation)) {
-            timeline::internal::choose_lesson(&mut timeline, &lessons);
+            timeline::choose_lesson(&mut timeline, &lessons);
         }
         timeline
     }

@@ -6,7 +6,7 @@ use crate::protocols::protocol_of;
 use crate::{Record, RunFork, RunOutcome, RunReport};
 use labrpc::Time;
 use labrpc::sim::{Ending, EventTime, Finished, Fork, ForkChoice, Observer, RunProbe, Setup, run};
-use sim_model::internal::RunSpec;
+use sim_model::RunSpec;
 use sim_model::system::SystemUnderTest;
 use sim_oracle::{Violation, runner_violation};
 use std::sync::Arc;

@@ -5,8 +5,8 @@
 
 use labrpc::Rng;
 use labrpc::sim::{DurationRange, NetConditions, SimDuration};
-use sim_kit::Suite;
-use sim_kit::dsl::idle_client;
+use sim_model::kit::Suite;
+use sim_model::kit::dsl::idle_client;
 use sim_model::plan::{Action, Client, Fault, KvOp, Op, Plan, Selector};
 use sim_model::system::ring::{LWW_PREFIX, RingKnobs, RingQuorums};
 

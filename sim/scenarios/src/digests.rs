@@ -2,11 +2,11 @@
 //! writes until a snapshot contains that state.
 
 use crate::shard::two_groups::{AssignSteps, G2, G3, WRITER, key_of, put_in, two_groups};
-use sim_kit::Requirement::{GroupMessageKinds, SnapshotDigests, Transactions};
-use sim_kit::Scenario;
-use sim_kit::bounds::{BoundSteps, Filter};
-use sim_kit::builder::PlanBuilder;
-use sim_kit::dsl::idle_client;
+use sim_model::kit::Requirement::{GroupMessageKinds, SnapshotDigests, Transactions};
+use sim_model::kit::Scenario;
+use sim_model::kit::bounds::{BoundSteps, Filter};
+use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::dsl::idle_client;
 use sim_model::plan::{KvOp, Plan, PlannedOp, PlannedTtl, RuleAction, Selector, Step, Verb};
 use sim_model::system::MessageClass;
 

@@ -9,13 +9,13 @@ use crate::kv::{get, put};
 use crate::shard::two_groups::{AssignSteps, G2, G3, READER, WRITER, key_of, two_groups};
 use labrpc::sim::{DiskConditions, SimDuration};
 use labrpc::{Rng, settings};
-use sim_kit::Scenario;
-use sim_kit::bounds::BoundSteps;
-use sim_kit::builder::PlanBuilder;
-use sim_kit::dsl::idle_client;
-use sim_kit::small_limits::size_between;
-use sim_model::internal::{ClusterProcedure, Operator, OperatorCommand, Procedure};
+use sim_model::kit::Scenario;
+use sim_model::kit::bounds::BoundSteps;
+use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::dsl::idle_client;
+use sim_model::kit::small_limits::size_between;
 use sim_model::plan::{Action, Condition, Engines, KvOp, OnTimeout, Plan, Selector, Step};
+use sim_model::{ClusterProcedure, Operator, OperatorCommand, Procedure};
 
 const ABOUT: &str =
     "Clients and other programs fill the disks; no server stops, and deletes make room again.";

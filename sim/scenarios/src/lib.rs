@@ -19,21 +19,17 @@ pub mod suites;
 pub mod swarm;
 
 pub use older_parts::older_parts;
-pub use sim_kit::builder::{ELECTION_TIMEOUT, PlanBuilder, unreliable_network};
-pub use sim_kit::{Origin, Scenario, Suite, waivers};
+pub use sim_model::kit::builder::{ELECTION_TIMEOUT, PlanBuilder, unreliable_network};
+pub use sim_model::kit::{Origin, Scenario, Suite, waivers};
 
 /// Short forms for scripts.
 pub mod dsl {
-    pub use sim_kit::dsl::{idle_client, s};
+    pub use sim_model::kit::dsl::{idle_client, s};
 }
 
-/// For the packages of shardlab. These items may change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::disks::{OF_KV as KV_DISKS, OF_RING as RING_DISKS, OF_SHARDS as SHARD_DISKS};
-    pub use crate::replicas::{OF_KV as KV_REPLICAS, OF_RING as RING_REPLICAS};
-    pub use crate::ring::operations::SCENARIOS as RING_OPERATIONS;
-    pub use crate::shard::operations::SCENARIOS as CLUSTER_OPERATIONS;
-    pub use crate::swarm::mixed::{OF_KV as KV_MIXED, OF_SHARDS as SHARD_MIXED};
-    pub use sim_kit::internal::{Episode, FaultDraw, FaultKind, FaultProfile, SystemShape};
-}
+pub use disks::{OF_KV as KV_DISKS, OF_RING as RING_DISKS, OF_SHARDS as SHARD_DISKS};
+pub use replicas::{OF_KV as KV_REPLICAS, OF_RING as RING_REPLICAS};
+pub use ring::operations::SCENARIOS as RING_OPERATIONS;
+pub use shard::operations::SCENARIOS as CLUSTER_OPERATIONS;
+pub use sim_model::kit::{Episode, FaultDraw, FaultKind, FaultProfile, SystemShape};
+pub use swarm::mixed::{OF_KV as KV_MIXED, OF_SHARDS as SHARD_MIXED};

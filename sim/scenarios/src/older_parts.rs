@@ -4,7 +4,7 @@
 //! part today, its name here begins with `old-`.
 
 use crate::{kv, raft, shard};
-use sim_kit::{Origin, Scenario};
+use sim_model::kit::{Origin, Scenario};
 
 /// The older parts, each with the names of its scenarios.
 pub fn older_parts() -> Vec<(&'static str, Vec<&'static str>)> {

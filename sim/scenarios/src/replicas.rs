@@ -8,10 +8,10 @@ use crate::nemesis::NemesisSteps;
 use crate::ring::story::ring_plan;
 use labrpc::sim::{CrashTiming, DiskConditions, DurationRange, Effect, SimDuration};
 use labrpc::{Rng, settings};
-use sim_kit::Scenario;
-use sim_kit::bounds::BoundSteps;
-use sim_kit::builder::PlanBuilder;
-use sim_kit::small_limits::{lower, size_between};
+use sim_model::kit::Scenario;
+use sim_model::kit::bounds::BoundSteps;
+use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::small_limits::{lower, size_between};
 use sim_model::plan::{
     Action, Client, Engines, KvOp, Op, Plan, RuleAction, Selector, Step, TriggerEvent,
 };

@@ -3,7 +3,7 @@
 pub use crate::ring::suite as ring;
 
 use crate::{digests, kv, raft, shard, swarm};
-use sim_kit::{Scenario, Suite};
+use sim_model::kit::{Scenario, Suite};
 use sim_model::system::SystemUnderTest;
 use std::sync::Arc;
 

@@ -4,7 +4,7 @@ use super::Job;
 use super::pool::silence_limit;
 use super::process::Process;
 use super::worker::{Task, TaskWatch, WorkerMessage};
-use crate::internal::RunSpec;
+use crate::RunSpec;
 use crate::runner::RunSummary;
 use labrpc::lock;
 use std::sync::Mutex;

@@ -57,8 +57,4 @@ pub(crate) use known::{AsideCounts, KnownRuns, SetAside, conclusion_with_known};
 pub(crate) use pool::{CampaignRules, HangPolicy, RunPlace, describe_crash, run_in};
 pub(crate) use sim_triage::failure_report::{divergence_report, finding_text, stuck_report};
 pub(crate) use source_text::excerpt_of;
-pub(crate) use statistics::failure_bound;
 pub(crate) use tested::{Tested, name_version};
-
-#[doc(hidden)]
-pub use crate::compat::api::items::campaign::*;

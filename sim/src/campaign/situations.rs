@@ -2,7 +2,7 @@
 
 use super::layout::{joined, wrapped};
 use super::statistics::format_count;
-use crate::internal::missed_situation;
+use crate::missed_situation;
 use crate::runner::RunSummary;
 use crate::scenario::Suite;
 use std::collections::BTreeMap;

@@ -3,12 +3,12 @@
 
 use super::terminal::plain_screen;
 use super::{program, show};
+use crate::RunSpec;
 use crate::campaign::layout::{self, joined, labelled};
 use crate::campaign::{
     self, CampaignSummary, Finding, Job, ReportStyle, RunCommands, Signature, detail_lines,
     excerpt_of, format_count, heading, is_interrupted, run_watched,
 };
-use crate::internal::RunSpec;
 use crate::oracle::Violation;
 use crate::runner::{Record, RunReport};
 use crate::scenario::Suite;
@@ -16,7 +16,7 @@ use crate::shrink::{self, Size, runner_of_command};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
-use timeline::internal::FaultCounts;
+use timeline::FaultCounts;
 use timeline::page::RunPage;
 use timeline::text::Screen;
 
@@ -303,7 +303,7 @@ impl FailureStore<'_> {
         report: &RunReport,
         violation: &Violation,
     ) -> io::Result<()> {
-        let write = |file, text: String| userio::internal::write_file(directory.join(file), text);
+        let write = |file, text: String| userio::write_file(directory.join(file), text);
         let commands = RunCommands::new(&program(), &directory.display().to_string());
         let timeline = report.timeline();
         write(PLAN_FILE, spec.to_json())?;
@@ -312,7 +312,7 @@ impl FailureStore<'_> {
         let page = RunPage { commands: by_seed, ..RunPage::of(&timeline) };
         write("run.html", page.to_html_with(excerpt_of(&timeline).as_ref()))?;
         if crate::runner::missing_history(&*suite.system, &report.history).is_none() {
-            write("history.jsonl", sim_runner::internal::history_of(report).to_lines())?;
+            write("history.jsonl", sim_runner::history_of(report).to_lines())?;
         }
         let options = shrink::Options {
             jobs: self.jobs,

@@ -34,17 +34,13 @@ mod zoo;
 pub use {run::RunArgs, unrepeatable::UnrepeatableSuite};
 
 use crate::campaign::{self, program_command as program};
-use crate::compat::files::options;
+use crate::check_history::output::{one_line, printable, show};
 use crate::scenario::Suite;
 use clap::{Arg, ArgMatches, Command, CommandFactory, FromArgMatches, Parser, Subcommand};
-use sim_histories::output::{one_line, printable, show};
 use std::path::Path;
 use std::process::ExitCode;
 
-#[doc(hidden)]
-pub use crate::compat::api::items::cli::*;
-
-pub use sim_histories::output::{INCONCLUSIVE, OK, USAGE, VIOLATION};
+pub use crate::check_history::output::{INCONCLUSIVE, OK, USAGE, VIOLATION};
 
 /// Exit code: Ctrl-C ended `run` or `hunt`.
 pub const INTERRUPTED: u8 = campaign::INTERRUPTED;
@@ -88,7 +84,7 @@ enum LabCommand {
     /// Print the plan for a scenario and a seed as JSON, or a saved plan in the current format.
     Plan(replay::PlanArgs),
     /// Check whether recorded histories from any system are linearizable or serializable.
-    CheckHistory(sim_histories::CheckHistoryArgs),
+    CheckHistory(crate::check_history::CheckHistoryArgs),
     /// Compare the sharded store and the ring under the same faults.
     Compare(compare::CompareArgs),
     /// Merge result files, find missing runs, and report whether a fix works.
@@ -137,13 +133,9 @@ pub fn main_with_help(suites: &[Suite], others: &str) -> ExitCode {
 /// the help or a usage error.
 pub fn parse(program: Command) -> ArgMatches {
     program.get_long_version().into_iter().for_each(campaign::name_version);
-    // The worker and the earlier options join only here, because completions offer hidden names.
+    // The worker joins only here, because completions offer hidden names.
     let worker = Command::new(campaign::WORKER).hide(true).arg(Arg::new("words").num_args(0..));
-    let matches = userio::expand_paths!(options::accept(program)).subcommand(worker).get_matches();
-    if let Some(notice) = options::notice(&matches) {
-        userio::errln!("note: {notice}");
-    }
-    matches
+    userio::expand_paths!(program).subcommand(worker).get_matches()
 }
 
 /// Executes the result of [`parse`]. Returns the exit code, or `None` if the command is not one of
@@ -163,7 +155,7 @@ pub fn execute(suites: &[Suite], matches: &ArgMatches) -> Option<ExitCode> {
         LabCommand::Explain(args) => explain::explain(suites, &args),
         LabCommand::Shrink(args) => shrink::shrink(suites, &args),
         LabCommand::Plan(args) => replay::print_plan(suites, &args),
-        LabCommand::CheckHistory(args) => sim_histories::check_history(&args).map_err(Usage),
+        LabCommand::CheckHistory(args) => crate::check_history::check_history(&args).map_err(Usage),
         LabCommand::Compare(args) => compare::compare(suites, &args),
         LabCommand::Report(args) => report::report(suites, &args),
         LabCommand::Zoo(args) => zoo::zoo(suites, &args),
@@ -185,7 +177,7 @@ fn print(text: &str) {
 }
 
 fn write(path: &Path, content: impl AsRef<[u8]>) -> Result<(), Usage> {
-    userio::internal::write_file(path, content)
+    userio::write_file(path, content)
         .map_err(|error| Usage(format!("cannot write `{}`: {error}", path.display())))
 }
 

@@ -9,7 +9,7 @@ use crate::campaign::{Finding, Job, ReportStyle, excerpt_of, format_count};
 use crate::runner::{RunReport, commit_unit, missing_history};
 use crate::scenario::Suite;
 use clap::ValueEnum;
-use sim_runner::internal::describe_waivers;
+use sim_runner::describe_waivers;
 use std::borrow::Cow;
 use std::path::PathBuf;
 use timeline::page::RunPage;
@@ -74,7 +74,6 @@ pub struct PlanArgs {
 
 #[derive(Clone, Copy, PartialEq, ValueEnum)]
 enum Level {
-    #[value(alias = crate::compat::files::options::MILESTONES)]
     Milestones,
     Messages,
     All,
@@ -111,7 +110,7 @@ pub fn replay(suites: &[Suite], args: &ReplayArgs) -> Result<u8, Usage> {
         if let Some(why) = missing_history(&*run.suite.system, &report.history) {
             return Err(Usage(format!("cannot write a history of `{}`: {why}", report.scenario)));
         }
-        write(path, sim_runner::internal::history_of(&report).to_lines())?;
+        write(path, sim_runner::history_of(&report).to_lines())?;
     }
     Ok(if report.violation().is_some() { VIOLATION } else { OK })
 }

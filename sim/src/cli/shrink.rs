@@ -3,10 +3,10 @@
 use super::source::{ChosenRun, SourceArgs, plan_file};
 use super::terminal::plain_screen;
 use super::{INCONCLUSIVE, OK, Usage, VIOLATION, program, show};
+use crate::RunSpec;
 use crate::campaign::{
     Finding, Job, ReportStyle, RunCommands, format_count, record_last_run, run_watched,
 };
-use crate::internal::RunSpec;
 use crate::oracle::Violation;
 use crate::plan::Plan;
 use crate::runner::Record;
@@ -15,7 +15,7 @@ use crate::shrink::{Options, ShrinkError, Size, runner_of_command, shrink_spec};
 use labrpc::sim::SimDuration;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
-use userio::internal::{WriteRule, write_file_as};
+use userio::{WriteRule, write_file_as};
 
 #[derive(clap::Args)]
 pub struct ShrinkArgs {

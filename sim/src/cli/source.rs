@@ -3,8 +3,8 @@
 use super::failures::PLAN_FILE;
 use super::terminal::plain_screen;
 use super::{INCONCLUSIVE, Usage, program, show, suggest};
+use crate::RunSpec;
 use crate::campaign::{RunCommands, StuckRun, record_last_run};
-use crate::internal::RunSpec;
 use crate::runner::RunReport;
 use crate::scenario::Suite;
 use std::path::{Path, PathBuf};

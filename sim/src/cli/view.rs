@@ -7,7 +7,7 @@ use crate::campaign::{excerpt_of, format_count};
 use crate::scenario::Suite;
 use clap::ValueEnum;
 use std::path::PathBuf;
-use timeline::internal::Excerpt;
+use timeline::Excerpt;
 use timeline::page::RunPage;
 use timeline::{Timeline, export, lines};
 

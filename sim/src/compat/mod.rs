@@ -1,7 +1,4 @@
 //! The formats and names of earlier releases. This module converts them to today's, so that no
 //! other module knows them.
 
-#[doc(hidden)]
-pub mod api;
 pub(crate) mod files;
-pub(crate) mod forks;

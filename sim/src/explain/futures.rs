@@ -1,8 +1,8 @@
 //! Runs forks of one plan on several threads, and counts how they end.
 
 use super::{ExplainError, ExplainOptions, shared_prefix};
+use crate::RunSpec;
 use crate::campaign::{parallel_map, run_watched};
-use crate::internal::RunSpec;
 use crate::runner::{Record, RunFork, RunReport};
 use crate::system::SystemUnderTest;
 use labrpc::sim::SimDuration;

@@ -12,12 +12,10 @@ mod report;
 pub(crate) mod shared_prefix;
 
 #[doc(hidden)]
-pub use crate::compat::forks::run_with_shared_prefix;
-#[doc(hidden)]
 pub use report::explanation_text;
 
 use self::futures::Futures;
-use crate::internal::RunSpec;
+use crate::RunSpec;
 use crate::plan::Plan;
 use crate::runner::RunFork;
 use crate::system::SystemUnderTest;

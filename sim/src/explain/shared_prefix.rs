@@ -8,12 +8,12 @@
 #![allow(unsafe_code, reason = "no safe function copies a process")]
 
 use super::ExplainOptions;
+use crate::RunSpec;
 use crate::campaign::HangLimits;
-use crate::internal::RunSpec;
 use crate::runner::{RunFork, RunReport};
 use crate::system::SystemUnderTest;
 use labrpc::sim::Fork;
-use sim_runner::internal::run_chosen_fork_here;
+use sim_runner::run_chosen_fork_here;
 use std::collections::VecDeque;
 use std::io::{PipeWriter, Read, Write};
 use std::sync::Arc;

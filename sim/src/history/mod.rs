@@ -3,12 +3,9 @@
 //! The types are in the package `history`, because clients of real clusters use them without the
 //! simulator.
 
-#[doc(hidden)]
-#[allow(deprecated)]
-pub use history::Vocabulary;
+pub use crate::check_history::to_timeline;
 pub use history::{
     Annotation, At, Call, Expect, History, Key, ObjectModel, OpId, Operation, OperationError,
     Outcome, ParseError, ProcessId, Recorder, Reply, ReportedKey, Value, describe, file, json_text,
     quoted, request_and_reply, txn_reply_text, txn_text,
 };
-pub use sim_histories::to_timeline;

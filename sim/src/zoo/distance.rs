@@ -3,12 +3,12 @@
 //! The run without the bug shows the first event that the bug changes. The measurement counts the
 //! causal steps between this event and the point of no return.
 
+use crate::RunSpec;
 use crate::explain::{ExplainError, ExplainOptions, explain_spec};
-use crate::internal::RunSpec;
 use crate::runner::Record;
 use crate::scenario::Suite;
 use crate::system::BugInfo;
-use sim_runner::internal::run_spec;
+use sim_runner::run_spec;
 use std::fmt;
 use timeline::Causality;
 

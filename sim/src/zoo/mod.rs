@@ -21,6 +21,3 @@ pub use {
     page::{Row, catalogue_row, page, table},
     waits::{detection_gaps, median},
 };
-
-#[doc(hidden)]
-pub use crate::compat::api::items::zoo::*;

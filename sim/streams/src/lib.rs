@@ -22,22 +22,18 @@ mod servers;
 mod timers;
 mod unix;
 
-/// For the packages of shardlab. These items may change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::connection::StreamError;
-    pub use crate::datagrams::DatagramSocket;
-    pub use crate::host::{ByteStream, StreamHost, StreamListener, StreamNetwork};
-    pub use crate::network::{FaultChances, address_of};
-    pub use crate::segment::{Ipv4Addr, Segment, SegmentContent, SocketAddrV4};
-    pub use crate::servers::client::{MethodCaller, ServerClient, shown};
-    pub use crate::servers::load::{LoadChecks, ServerLoad};
-    pub use crate::servers::operation::{
-        APPEND, DELETE, GET, MethodCall, MethodOutcome, PUT, STORE_CALLS, SWAP,
-    };
-    pub use crate::servers::ready::ReadyWorkload;
-    pub use crate::servers::workload::{ServerWorkload, host_name};
-    pub use crate::servers::{plans, requests};
-    pub use crate::timers::KeepAlive;
-    pub use sim_kit::internal::FaultKind;
-}
+pub use connection::StreamError;
+pub use datagrams::DatagramSocket;
+pub use host::{ByteStream, StreamHost, StreamListener, StreamNetwork};
+pub use network::{FaultChances, address_of};
+pub use segment::{Ipv4Addr, Segment, SegmentContent, SocketAddrV4};
+pub use servers::client::{MethodCaller, ServerClient, shown};
+pub use servers::load::{LoadChecks, ServerLoad};
+pub use servers::operation::{
+    APPEND, DELETE, GET, MethodCall, MethodOutcome, PUT, STORE_CALLS, SWAP,
+};
+pub use servers::ready::ReadyWorkload;
+pub use servers::workload::{ServerWorkload, host_name};
+pub use servers::{plans, requests};
+pub use sim_model::kit::FaultKind;
+pub use timers::KeepAlive;

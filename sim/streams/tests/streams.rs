@@ -5,7 +5,7 @@ use labrpc::sim::{
     SimDuration, SimHandle, View,
 };
 use labrpc::{Env, NodeId, lock};
-use sim_streams::internal::{
+use sim_streams::{
     ByteStream, DatagramSocket, FaultChances, KeepAlive, StreamError, StreamHost, StreamNetwork,
 };
 use std::collections::BTreeSet;

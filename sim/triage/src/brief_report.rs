@@ -8,9 +8,9 @@ use crate::{Finding, Job, RunCommands};
 use sim_model::checks::Violation;
 use sim_runner::RunReport;
 use std::collections::{BTreeMap, BTreeSet};
-use timeline::internal::{Excerpt, FaultCounts, Story};
 use timeline::text::{Screen, printable};
 use timeline::{EventKind, Timeline};
+use timeline::{Excerpt, FaultCounts, Story};
 
 /// With the other lines of a campaign, a report of this length fits into 40.
 const LINES: usize = 26;

@@ -10,7 +10,7 @@ use sim_model::checks::Violation;
 use sim_runner::RunReport;
 use std::fmt::Write as _;
 use std::time::Duration;
-use timeline::internal::Excerpt;
+use timeline::Excerpt;
 use timeline::text::{Screen, TraceLevel, columns, sentences};
 use timeline::{Timeline, story};
 

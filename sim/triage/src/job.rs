@@ -1,8 +1,8 @@
 //! The name of a run.
 
 use serde::{Deserialize, Serialize};
-use sim_kit::{Scenario, Suite};
-use sim_model::internal::RunSpec;
+use sim_model::RunSpec;
+use sim_model::kit::{Scenario, Suite};
 use sim_model::plan::Plan;
 
 /// A run to execute.

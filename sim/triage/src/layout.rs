@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::fmt::Display;
 use timeline::Timeline;
-use timeline::internal::{key_sentence, shown_source};
 use timeline::text::printable;
+use timeline::{key_sentence, shown_source};
 
 /// The columns of a report. A command with a path may be longer, so that it can be pasted.
 pub const WIDTH: usize = 100;

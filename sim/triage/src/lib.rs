@@ -5,7 +5,6 @@
 
 pub mod brief_report;
 pub mod commands;
-mod compat;
 pub mod diagnosis;
 pub mod failure_report;
 pub mod finding;

@@ -3,8 +3,8 @@
 //! Events from files may name any path, so they never come here.
 
 use std::path::{Path, PathBuf};
+use timeline::Excerpt;
 use timeline::Timeline;
-use timeline::internal::Excerpt;
 use userio::text::{TextLimits, read_lossy};
 
 /// The line, with its text if the file is still the one that was compiled.

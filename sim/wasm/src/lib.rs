@@ -17,15 +17,11 @@ mod guest;
 mod jumps;
 mod module;
 
-/// For the packages of shardlab. These items may change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::go::{PROBE_PACKAGE, ProbeSetup, ProbedModule, ProgramProbes};
-    pub use crate::guest::{
-        ASSERTION_FILE, DATA_RACE, DiskSharing, FailpointAction, FileMetadata, GuestEnd,
-        GuestMachine, GuestProbes, OutputReader, ProcessControl,
-    };
-}
+pub use go::{PROBE_PACKAGE, ProbeSetup, ProbedModule, ProgramProbes};
+pub use guest::{
+    ASSERTION_FILE, DATA_RACE, DiskSharing, FailpointAction, FileMetadata, GuestEnd, GuestMachine,
+    GuestProbes, OutputReader, ProcessControl,
+};
 
 pub use go::{GUEST_PACKAGE, GoBuild};
 pub use guest::{

@@ -5,7 +5,7 @@ use crate::kvraft::clerk::Clerk;
 use crate::kvraft::operation::{KvAnswer, KvQuery};
 use crate::rsm::{Failure, RetryPolicy};
 use bytes::Bytes;
-use kvapi::internal::{Action, Transaction};
+use kvapi::{Action, Transaction};
 use kvapi::{OpStatus, Precondition, TxnReply};
 use labrpc::Index;
 

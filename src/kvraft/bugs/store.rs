@@ -6,7 +6,7 @@ use crate::kvraft::store::expiry::Deadline;
 use crate::kvraft::store::slot::Slot;
 use crate::kvraft::store::txn::run_batch;
 use bytes::Bytes;
-use kvapi::internal::Transaction;
+use kvapi::Transaction;
 use kvapi::{Ttl, TxnReply};
 
 impl Kv {

@@ -8,16 +8,16 @@ use crate::raft::{BootError, Node};
 use crate::rsm::lab::{self as adapter, LabService};
 use crate::rsm::{Bug, Failure, LogCommand, Malformed, Observer, ReplicaAnswer, RetryPolicy};
 use futures::future::BoxFuture;
-use kvapi::internal::Transaction;
+use kvapi::Transaction;
 use kvapi::{ClockTick, TxnReply};
 use labrpc::{Env, Index, Kind, NodeId, Time};
 use sim_model::history::{Call, Expect, Reply};
-use sim_model::internal::{KvCall, LoggedCall};
 use sim_model::system::kv::{
     CallError, ChangesReply, ChangesRequest, ClerkReply, ClerkSetup, KvClerk, KvSystem,
     LogPosition, LoggedOperation, ReplicaReply,
 };
 use sim_model::system::{BugInfo, PeerSetup};
+use sim_model::{KvCall, LoggedCall};
 
 /// This repository's key/value store, for [`adapter::SimAdapter`].
 pub struct ShardlabKv;

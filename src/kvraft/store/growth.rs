@@ -4,7 +4,7 @@ use crate::kvraft::machine::Kv;
 use crate::kvraft::operation::KvReply;
 use bytes::Bytes;
 use kvapi::Ttl;
-use kvapi::internal::{Action, Transaction};
+use kvapi::{Action, Transaction};
 
 /// Whether a transaction can write a value. An overwrite counts, because the log keeps both values.
 pub fn adds_data(txn: &Transaction) -> bool {

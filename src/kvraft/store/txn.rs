@@ -7,7 +7,7 @@ use super::write::check_batch;
 use crate::kvraft::machine::Kv;
 use crate::rsm::bugs::bug;
 use bytes::Bytes;
-use kvapi::internal::{Action, KeyOp, Transaction};
+use kvapi::{Action, KeyOp, Transaction};
 use kvapi::{KeyInfo, MAX_BATCH_BYTES, MAX_VALUE, OpResult, OpStatus, Precondition, Ttl, TxnReply};
 
 impl Kv {

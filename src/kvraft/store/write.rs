@@ -5,7 +5,7 @@ use crate::kvraft::operation::{Expect, NO_KEY};
 use crate::rsm::machine::TooLarge;
 use crate::rsm::writes::LoggedWrite;
 use bytes::Bytes;
-use kvapi::internal::Transaction;
+use kvapi::Transaction;
 use kvapi::{ClockTick, MAX_BATCH_BYTES, MAX_BATCH_OPS, MAX_KEY, MAX_VALUE};
 
 /// The internal form of [`KvCommand`](crate::kvraft::KvCommand), which documents the shared

@@ -18,7 +18,7 @@ use futures::future::{BoxFuture, join_all};
 use labrpc::{Env, NodeId, lock};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use sim_model::internal::{ClusterCall, ClusterStep};
+use sim_model::{ClusterCall, ClusterStep};
 use std::sync::Mutex;
 use std::time::Duration;
 

@@ -22,7 +22,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use kvapi::{MAX_KEY, MAX_VALUE};
 use labrpc::{NodeId, lock};
-use sim_model::internal::{
+use sim_model::{
     BackupKey, ClusterCall, ClusterListing, ClusterProcedure, ClusterResult, OperatedCluster,
     ProcedureFailure,
 };

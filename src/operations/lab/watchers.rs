@@ -10,7 +10,7 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, Either, join_all, select};
 use kvapi::ChangeKind;
 use labrpc::Time;
-use sim_model::internal::{ClusterStep, WATCH_PROGRESS, WatcherStep};
+use sim_model::{ClusterStep, WATCH_PROGRESS, WatcherStep};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;

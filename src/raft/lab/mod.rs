@@ -179,7 +179,7 @@ impl SystemUnderTest for ShardlabRaft {
         options
     }
 
-    sim_model::internal::released_option_methods!(SystemUnderTest);
+    sim_model::released_option_methods!(SystemUnderTest);
 
     fn bugs(&self) -> Vec<BugInfo> {
         [Bug::cards(&bugs()), crate::bugs::cards("raft")].concat()

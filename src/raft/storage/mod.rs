@@ -17,9 +17,6 @@ use labrpc::persister::SnapshotId;
 use labrpc::wal::Records;
 use serde::{Deserialize, Serialize};
 
-#[doc(hidden)]
-pub use crate::compat::api::items::raft_storage::*;
-
 /// One record of the log file. A later record overrides earlier ones.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Record<S = SnapshotMeta, E = Entry> {

@@ -5,7 +5,7 @@ use crate::ring::message::{RingMessage, StoreReason, kind};
 use crate::ring::packet::{self, RingPacket};
 use crate::ring::{Member, MemberTable, Object, RingNode};
 use labrpc::Kind;
-use sim_model::internal::{CopyRequest, RingClaim, RingRow, RingRows, RingSnapshot, RingVector};
+use sim_model::{CopyRequest, RingClaim, RingRow, RingRows, RingSnapshot, RingVector};
 
 const WITH_CLAIMS: [Kind; 6] = [
     kind::REPLICATE,

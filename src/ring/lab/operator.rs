@@ -6,9 +6,7 @@ use crate::ring::message::encode;
 use crate::ring::operations::{self, RingAccess, RingSite, ScanRange, SpreadRequest};
 use bytes::Bytes;
 use labrpc::{NodeId, lock};
-use sim_model::internal::{
-    MoveFailure, ProcedureFailure, RingCall, RingListing, RingProcedure, RingResult,
-};
+use sim_model::{MoveFailure, ProcedureFailure, RingCall, RingListing, RingProcedure, RingResult};
 use std::collections::BTreeMap;
 
 /// The objects of each page.

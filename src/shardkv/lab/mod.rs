@@ -20,11 +20,10 @@ use crate::shardmaster::{self, GroupId, ShardId};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use kvapi::ClockTick;
-use kvapi::internal::Transaction;
+use kvapi::Transaction;
 use labrpc::settings;
 use labrpc::{Env, Kind, NodeId, Time};
 use sim_model::history::{Call, Reply};
-use sim_model::internal::{LoggedCall, OperatedCluster};
 use sim_model::plan::Knobs;
 use sim_model::system::controller::{Controller, ControllerSystem};
 use sim_model::system::kv::{
@@ -32,6 +31,7 @@ use sim_model::system::kv::{
     LogPosition, LoggedOperation, ReplicaReply,
 };
 use sim_model::system::{BugInfo, PeerSetup};
+use sim_model::{LoggedCall, OperatedCluster};
 use std::time::Duration;
 
 /// This repository's sharded store, for [`adapter::SimAdapter`].
@@ -199,7 +199,7 @@ impl KvSystem for ShardlabShards {
 
     fn shard_of(&self, knobs: &Knobs, key: &[u8]) -> Option<u32> {
         // Not the function of the store, or the checks would repeat its mistakes.
-        Some(sim_model::history::internal::shard_of_key(key, knobs.shards))
+        Some(sim_model::history::shard_of_key(key, knobs.shards))
     }
 }
 

@@ -10,10 +10,10 @@ use super::gauge::peak_memory_of;
 use super::tape::Tape;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use shardlab::internal::{GroupWrite, KvWrite};
 use shardlab::raft::message::Message;
 use shardlab::raft::storage::Record;
 use shardlab::rsm::{LogCommand, Request, Response};
+use shardlab::{GroupWrite, KvWrite};
 use shardlab::{kvraft, shardkv, shardmaster};
 use std::fmt::Debug;
 

@@ -2,7 +2,7 @@
 
 use labrpc::sim::Fork;
 use sim::explain::{ExplainOptions, MIN_FORKS};
-use sim::internal::run_with_shared_prefix;
+use sim::run_with_shared_prefix;
 use sim::runner::{Record, RunFork, RunReport, run_fork_here};
 use sim::scenario::Origin;
 use std::sync::mpsc::channel;

@@ -15,7 +15,7 @@ const DIARY: &[(&str, &str)] = &[
 
 /// The ends of the paths of pages that describe formats. They may name a release by its commit.
 const FORMAT_PAGES: &[&str] =
-    &["upgrade.md", "upgrade-early-releases.md", "-format.md", "tests/compat/README.md"];
+    &["upgrade.md", "upgrade-early-releases.md", "-format.md", "tests/stored/README.md"];
 
 /// A word in lower case and its line.
 type Word = (usize, String);
@@ -38,7 +38,7 @@ fn check_page(source: &Source, report: Report<'_>) {
     }
     report_phrases(&text, report);
     let describes_formats = FORMAT_PAGES.iter().any(|end| source.path.ends_with(end));
-    let releases = crate::repository().join("tests/compat");
+    let releases = crate::repository().join("tests/stored");
     for (line, id) in text.iter().filter(|(_, word)| is_commit_id(word)) {
         if !(describes_formats && releases.join(id).is_dir()) {
             report(*line, format!("`{id}`: state the present, or link to the table of formats"));

@@ -10,9 +10,9 @@ use programs::GoPrograms;
 use sim::oracle::{CheckInfo, Violation};
 use sim::plan::{Action, Plan, Step};
 use sim::system::black_box::{BlackBox, BlackBoxRun, Referee};
-use sim_streams::internal::requests;
+use sim_streams::requests;
 use std::sync::Arc;
-use tester::internal::{JOB_CHECKS, begin_job, check_job_plan};
+use tester::{JOB_CHECKS, begin_job, check_job_plan};
 
 pub(crate) const ADVICE: &[Advice] = &[
     (

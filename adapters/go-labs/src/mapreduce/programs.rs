@@ -7,14 +7,12 @@ use bytes::Bytes;
 use shardlab_labs::mapreduce::{FileAction, FileUse, WorkerHost};
 use sim::prelude::*;
 use sim::system::ServiceObserver;
-use sim_streams::internal::{StreamHost, StreamNetwork};
-use sim_wasm::internal::{
-    DiskSharing, FileMetadata, GuestEnd, GuestMachine, GuestProbes, OutputReader,
-};
+use sim_streams::{StreamHost, StreamNetwork};
+use sim_wasm::{DiskSharing, FileMetadata, GuestEnd, GuestMachine, GuestProbes, OutputReader};
 use sim_wasm::{GuestChannel, GuestFailure, GuestFrame, GuestInput, GuestSetup};
 use std::sync::Arc;
 use std::time::Duration;
-use tester::internal::{COORDINATOR, JobLayout, JobProcess, JobProgram, JobPrograms, ProcessEnd};
+use tester::{COORDINATOR, JobLayout, JobProcess, JobProgram, JobPrograms, ProcessEnd};
 
 // The data of each frame is a list of texts in JSON. From a program, the first is a line of code.
 /// From a worker: a name and its contents. To it: nanoseconds, and keys and values in turn.

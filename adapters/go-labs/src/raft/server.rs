@@ -11,7 +11,7 @@ use futures::channel::{mpsc, oneshot};
 use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
 use labrpc::lock;
-use sim::internal::CodeAct;
+use sim::CodeAct;
 use sim::prelude::*;
 use sim::system::ServiceSnapshot;
 use sim_wasm::{GuestFailure, GuestFrame, GuestSetup};

@@ -11,11 +11,11 @@ use labrpc::{NodeId, lock};
 use shardlab_labs::{Env, Submission};
 use sim::system::black_box::LeaderProbe;
 use std::sync::{Arc, Mutex};
-use tester::internal::{
+use tester::workload::KvJudge;
+use tester::{
     ControllerHandle, KeyClient, KeyStore, LockHandle, ServerRole, ServiceRun, Services,
     StoredSizes,
 };
-use tester::workload::KvJudge;
 
 pub(super) struct GoCluster {
     pub(super) run: Arc<GoRun>,

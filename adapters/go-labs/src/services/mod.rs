@@ -28,7 +28,7 @@ use sim::plan::Plan;
 use sim::scenario::{Origin, Scenario};
 use sim::system::black_box::{BlackBox, BlackBoxRun, Referee};
 use std::sync::Arc;
-use tester::internal::{REPLICATED_TESTS, SHARDED_TESTS, SINGLE_TESTS, ServiceTests};
+use tester::{REPLICATED_TESTS, SHARDED_TESTS, SINGLE_TESTS, ServiceTests};
 
 pub(crate) struct GoServices {
     part: GoPart,

@@ -9,8 +9,8 @@ use sim::plan::{Condition, KvOp, OnTimeout, Op, Step};
 use sim::prelude::*;
 use sim::scenario::Origin;
 use std::time::Duration;
-use tester::internal::{CounterOp, LockStep, ReplicatedKvOp, ShardOp, SingleKvOp, StoredSizes};
 use tester::workload::{KeyOp, custom};
+use tester::{CounterOp, LockStep, ReplicatedKvOp, ShardOp, SingleKvOp, StoredSizes};
 
 /// They set the timeouts of Raft, demand pauses of a clerk, or bypass the controller.
 const ONLY_IN_RUST: [&str; 3] = ["4a-leader-returns", "4b-no-leader", "5a-repeated-steps"];

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tester::internal::StoredSizes;
+use tester::StoredSizes;
 
 /// In this time, a leader that is cut off has its chance to give a wrong answer.
 const TIME_WITH_OLD_LEADER: Duration = Duration::from_secs(1);

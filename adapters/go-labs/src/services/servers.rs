@@ -19,7 +19,7 @@ use sim::system::black_box::LeaderProbe;
 use sim_wasm::{GuestFailure, GuestFrame, GuestSetup};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use tester::internal::{CONFIG_STORE, CounterRun, CounterServer, ServerRole, StoredSizes};
+use tester::{CONFIG_STORE, CounterRun, CounterServer, ServerRole, StoredSizes};
 
 struct ServerFrames {
     run: Arc<GoRun>,

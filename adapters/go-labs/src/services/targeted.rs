@@ -10,8 +10,8 @@ use serde_json::json;
 use sim::plan::{Client, Op};
 use sim::prelude::*;
 use sim::scenario::dsl::idle_client;
-use tester::internal::{KEY_GROUP, KeyGroup, ShardOp, millis_in};
 use tester::workload::{KeyOp, black_box_plan, client_with};
+use tester::{KEY_GROUP, KeyGroup, ShardOp, millis_in};
 
 pub(super) fn of_part(part: &str, design: Design) -> &'static [Scenario] {
     match (part, design) {

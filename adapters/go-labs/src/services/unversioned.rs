@@ -12,8 +12,8 @@ use sim::history::{Call, Reply};
 use sim::oracle::CheckInfo;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
-use tester::internal::{ExactPut, KeyClient};
 use tester::workload::KeyOp;
+use tester::{ExactPut, KeyClient};
 
 pub(super) const APPEND_RESULT: &CheckInfo = &CheckInfo::external(
     "append-result",

@@ -13,7 +13,7 @@ use shardlab_labs::kv::{KvClerk, PutError, Version};
 use shardlab_labs::shard::{SHARDS, ShardConfig};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
-use tester::internal::{ControllerHandle, LockHandle};
+use tester::{ControllerHandle, LockHandle};
 
 impl GoObject {
     async fn refuse_error<R>(&self, method: &str, error: &str) -> R {

@@ -3,7 +3,7 @@
 use super::errors::io_error;
 use crate::machine::{BootMachine, Waiters};
 use bytes::BufMut;
-use sim_streams::internal::ByteStream;
+use sim_streams::ByteStream;
 use std::future::poll_fn;
 use std::io::{self, IoSlice, IoSliceMut};
 use std::sync::Arc;

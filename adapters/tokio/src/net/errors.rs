@@ -2,7 +2,7 @@
 //! are part of its digest.
 
 use crate::machine::MACHINE;
-use sim_streams::internal::StreamError;
+use sim_streams::StreamError;
 use std::io::{self, ErrorKind};
 
 pub(super) const EINVAL: i32 = 22;

@@ -4,7 +4,7 @@ use super::address::{Address, IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4};
 use super::errors::{EAFNOSUPPORT, follows_linux, lookup_error, numbered};
 use crate::machine::{BootMachine, ServiceHost};
 use labrpc::{NodeId, lock};
-use sim_streams::internal::{StreamHost, host_name};
+use sim_streams::{StreamHost, host_name};
 use std::io::{self, ErrorKind};
 
 /// Resolves an address such as `s1:80`. A server may have another address after it restarts.

@@ -6,7 +6,7 @@ use super::errors::io_error;
 use super::lookup::{first_success, streams};
 use super::options::SocketOptions;
 use crate::machine::{BootMachine, Waiters};
-use sim_streams::internal::StreamListener;
+use sim_streams::StreamListener;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;

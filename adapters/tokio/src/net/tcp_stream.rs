@@ -7,7 +7,7 @@ use super::lookup::{first_success, streams};
 use super::options::SocketOptions;
 use crate::machine::BootMachine;
 use labrpc::lock;
-use sim_streams::internal::{ByteStream, KeepAlive};
+use sim_streams::{ByteStream, KeepAlive};
 use std::fmt;
 use std::future::poll_fn;
 use std::io::{self, ErrorKind};

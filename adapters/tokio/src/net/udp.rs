@@ -7,7 +7,7 @@ use super::options::SocketOptions;
 use crate::machine::{BootMachine, Waiters};
 use bytes::{BufMut, Bytes};
 use labrpc::lock;
-use sim_streams::internal::DatagramSocket;
+use sim_streams::DatagramSocket;
 use std::fmt;
 use std::future::poll_fn;
 use std::io::{self, ErrorKind};

@@ -7,7 +7,7 @@ use super::tcp_stream::{ANY_ADDRESS, dial};
 use super::unix::SocketAddr;
 use crate::machine::{BootMachine, Waiters};
 use crate::std_fs;
-use sim_streams::internal::{StreamError, StreamListener};
+use sim_streams::{StreamError, StreamListener};
 use std::fmt;
 use std::future::poll_fn;
 use std::io::{self, ErrorKind};

@@ -2,7 +2,7 @@
 
 use super::execute::{Detail, FinishedRun, HANG_AFTER};
 use super::runs::Runs;
-use sim_model::internal::RunSpec;
+use sim_model::RunSpec;
 use sim_model::plan::Plan;
 use sim_triage::failure_report::finding_text;
 use sim_triage::layout::{joined, labelled};

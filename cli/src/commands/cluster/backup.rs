@@ -14,8 +14,8 @@ use clap::Parser;
 use server::ServiceStatus;
 use server::backup::{self, BackupError, Coverage, Summary};
 use server::client::{Client, ClientError};
-use server::internal::{fullest_neighbor, inventory};
-use shardlab::internal::cluster::{ClusterProcedures, GroupView};
+use server::{fullest_neighbor, inventory};
+use shardlab::operations::{ClusterProcedures, GroupView};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -248,7 +248,7 @@ struct RestoreFiles {
 impl RestoreFiles {
     fn examine(args: &RestoreArgs) -> Result<RestoreFiles, CliError> {
         if args.rest_from.as_deref().map(input_path) == Some(input_path(&args.file))
-            && userio::internal::is_stream(input_path(&args.file))
+            && userio::is_stream(input_path(&args.file))
         {
             return Err(CliError::usage("FILE and --rest-from name the same pipe: use two"));
         }

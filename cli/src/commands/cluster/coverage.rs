@@ -1,7 +1,7 @@
 //! Describes what a backup lacks, in the same words for `backup`, `recover` and `restore`.
 
 use crate::commands::{CliResult, print};
-use shardlab::internal::cluster::{CopyDoubt, Inventory};
+use shardlab::operations::{CopyDoubt, Inventory};
 use shardlab::shardmaster::ShardId;
 use std::collections::BTreeSet;
 

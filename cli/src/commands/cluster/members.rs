@@ -13,8 +13,8 @@ use rustix::process::Signal;
 use serde_json::json;
 use server::client::Client;
 use server::{GroupMembers, NodeConfig, NodeRole};
-use shardlab::internal::ProcedureError;
-use shardlab::internal::cluster::{ClusterProcedures, ReplacementSite};
+use shardlab::ProcedureError;
+use shardlab::operations::{ClusterProcedures, ReplacementSite};
 use std::path::Path;
 use std::time::{Duration, Instant};
 

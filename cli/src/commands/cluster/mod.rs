@@ -23,7 +23,7 @@ use clap::{Parser, Subcommand};
 use members::{MembersArgs, ReplaceArgs, members, replace};
 use requests::{STATUS_TIMEOUT, stop_by_request};
 use rustix::process::Signal;
-use server::internal::{ClusterReport, disk_problems};
+use server::{ClusterReport, disk_problems};
 use server::{DataDir, NodeConfig, format_details, names, processes};
 use shards::{JoinArgs, LeaveArgs, MoveArgs, join, leave, move_shard};
 use std::path::Path;

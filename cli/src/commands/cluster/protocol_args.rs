@@ -2,7 +2,7 @@
 
 use crate::commands::local::LocalPorts;
 use crate::commands::{CliError, CliResult};
-use server::internal::ClusterDocument;
+use server::ClusterDocument;
 
 /// The usual ports of Redis and memcached. Nodes use the ports after them, so that they can run
 /// beside these programs.

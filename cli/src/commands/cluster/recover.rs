@@ -7,8 +7,8 @@ use crate::commands::target::{ClusterArgs, SECRET};
 use crate::commands::{CliError, CliResult, print};
 use clap::Parser;
 use server::backup::BackupError;
-use server::internal::{ClusterDocument, StoppedServers, save_survivors};
-use shardlab::internal::cluster::{CopyDoubt, Inventory};
+use server::{ClusterDocument, StoppedServers, save_survivors};
+use shardlab::operations::{CopyDoubt, Inventory};
 use std::path::PathBuf;
 use userio::path::quoted;
 

@@ -7,8 +7,8 @@ use crate::commands::{CliError, print};
 use labrpc::Tuning;
 use server::backup::{Coverage, Summary};
 use server::client::Client;
-use server::internal::{examine_complete, inventory, restore_shards};
-use shardlab::internal::cluster::{CopyChoice, Inventory};
+use server::{examine_complete, inventory, restore_shards};
+use shardlab::operations::{CopyChoice, Inventory};
 use std::path::Path;
 
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]

@@ -11,7 +11,7 @@ use clap::{Args, Parser};
 use serde_json::json;
 use server::NodeRole;
 use server::client::{Client, HandoverGoal};
-use shardlab::internal::cluster::ClusterProcedures;
+use shardlab::operations::ClusterProcedures;
 use shardlab::shardmaster::{ConfigNum, GroupId, ShardId};
 use std::path::Path;
 use std::time::Instant;

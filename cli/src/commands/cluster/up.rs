@@ -12,11 +12,11 @@ use clap::Parser;
 use futures::future::{Either, select};
 use labrpc::NodeId;
 use server::client::Client;
-use server::internal::{ClusterDocument, PortExposure, cluster_exposure};
 use server::{
     CertificateAuthority, ClusterConfig, NodeConfig, NodeInfo, NodeRole, ServiceStatus, Status,
     TlsFiles, table_with,
 };
+use server::{ClusterDocument, PortExposure, cluster_exposure};
 use shardlab::shardmaster::{ConfigNum, GroupId};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -24,7 +24,7 @@ use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::time::{Duration, Instant};
-use userio::internal::{WriteRule, write_file_as};
+use userio::{WriteRule, write_file_as};
 
 /// Timeout for starting all nodes and electing leaders.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);

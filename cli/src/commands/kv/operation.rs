@@ -8,7 +8,7 @@ use bytes::Bytes;
 use clap::{Parser, Subcommand};
 use serde_json::json;
 use server::client::{CasResult, Client, ClientError, Consistency};
-use server::internal::explain_refusal;
+use server::explain_refusal;
 use server::json_text;
 use server::key_text::{escape, json_line, show};
 use shardlab::kvraft::Expect;

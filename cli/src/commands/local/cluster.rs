@@ -3,8 +3,8 @@
 use super::ports::LocalPorts;
 use crate::commands::{CliError, CliResult};
 use server::client::{Client, ClientOptions};
-use server::internal::{ClusterDocument, provide_certificate};
 use server::{ClusterConfig, DataDir, NodeConfig, hosts, processes};
+use server::{ClusterDocument, provide_certificate};
 use shardlab::shardmaster::GroupId;
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -88,7 +88,7 @@ pub fn run(
     node: impl AsyncFnOnce(LocalBoxFuture<'static, ()>) -> Result<(), NodeError>,
 ) -> CliResult {
     let runtime = runtime.enable_all().build().map_err(runtime_error)?;
-    let result = server::internal::block_on(&runtime, async {
+    let result = server::block_on(&runtime, async {
         node(Box::pin(shutdown_signal()?)).await.map_err(|error| match error {
             NodeError::Config(_) | NodeError::Listen { .. } => CliError::usage(error),
             _ => CliError::failed(error),

@@ -11,10 +11,10 @@ use clap::Args;
 use serde_json::json;
 use server::backup::ring::{self as backup, RingBackupError, RingSummary};
 use server::inspection::ring::key_to_json;
-use server::internal::{ring_access, with_ring_access};
 use server::key_text::json_line;
 use server::ring::{RING_FILE, RingConnection};
-use shardlab::internal::ring::{self as procedures, ScanRange};
+use server::{ring_access, with_ring_access};
+use shardlab::ring::operations::{self as procedures, ScanRange};
 use shardlab::ring::{Object, RingError};
 use std::path::{Path, PathBuf};
 

@@ -10,11 +10,11 @@ use crate::commands::{CliError, CliResult, print};
 use clap::Args;
 use labrpc::NodeId;
 use rustix::fs::{FlockOperation, flock};
+use server::RingDocument;
 use server::hosts;
-use server::internal::RingDocument;
 use server::ring::{RING_FILE, RingNodeEntry};
-use shardlab::internal::ring::{self as procedures, SpreadRequest};
 use shardlab::ring::RANGES;
+use shardlab::ring::operations::{self as procedures, SpreadRequest};
 use std::collections::BTreeSet;
 
 #[derive(Args)]

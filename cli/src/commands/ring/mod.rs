@@ -10,10 +10,10 @@ use super::node::{ScrubPace, print_scrub};
 use super::{CliError, CliResult, block_on, positive_duration, print};
 use clap::{Args, Parser, Subcommand};
 use labrpc::NodeId;
-use server::internal::RingDocument;
+use server::RingDocument;
 use server::ring::{RingConnection, report};
-use shardlab::internal::ProcedureError;
-use shardlab::internal::ring::is_drained;
+use shardlab::ProcedureError;
+use shardlab::ring::operations::is_drained;
 use shardlab::ring::{MAX_VIRTUAL_NODES, RingError};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -166,8 +166,7 @@ impl LocalRing {
             report::RingReport::new(file, &statuses).ok_or_else(|| connection.unreachable())?;
         let env = connection.env();
         let running = statuses.keys().copied();
-        let all =
-            all.with_rooms(server::internal::ask_for_rooms(&env, running, self.timeout).await);
+        let all = all.with_rooms(server::ask_for_rooms(&env, running, self.timeout).await);
         let one = via.and_then(|via| statuses.get(&via));
         if as_json {
             let json = one.map(|it| report::to_json(&file.ring_config(it.node).into(), it));

@@ -6,10 +6,10 @@ use crate::commands::{CliError, print};
 use labrpc::NodeId;
 use rustix::fs::{Access, access};
 use rustix::process::Signal;
-use server::internal::{NodeRooms, RingDataDir, ask_for_rooms, ring_access};
 use server::ring::{RING_FILE, RingConnection, RingFile};
-use shardlab::internal::ProcedureError;
-use shardlab::internal::ring::{RingAccess, RingSite};
+use server::{NodeRooms, RingDataDir, ask_for_rooms, ring_access};
+use shardlab::ProcedureError;
+use shardlab::ring::operations::{RingAccess, RingSite};
 use std::time::Duration;
 
 const ROOM_TIMEOUT: Duration = Duration::from_secs(1);

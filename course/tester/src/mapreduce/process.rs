@@ -10,8 +10,8 @@ use super::run::JobRun;
 use labrpc::sim::DurationRange;
 use labrpc::{Env, Rng, lock};
 use shardlab_labs::mapreduce::{FileAction, FileUse, KeyValue, WorkerHost};
-use sim::internal::{CodeEvent, CodeObserver, CodeRemark};
 use sim::oracle::{CheckInfo, runner_check};
+use sim::{CodeEvent, CodeObserver, CodeRemark};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 

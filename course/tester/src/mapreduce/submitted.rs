@@ -42,7 +42,7 @@ impl BlackBox for SubmittedJob {
         PartUnderTest::options()
     }
 
-    sim::internal::released_option_methods!(BlackBox);
+    sim::released_option_methods!(BlackBox);
 
     fn wording(&self) -> Option<&dyn Wording> {
         Some(&self.under_test)

@@ -94,7 +94,7 @@ impl SystemUnderTest for SubmittedRaft {
         options
     }
 
-    sim::internal::released_option_methods!(SystemUnderTest);
+    sim::released_option_methods!(SystemUnderTest);
 
     fn checkers(&self, _: &Plan) -> Vec<Box<dyn RunChecker>> {
         vec![Box::new(rules::RulesOfPart(self.0.part))]

@@ -8,7 +8,7 @@ use labrpc::lock;
 use shardlab_labs::Env;
 use shardlab_labs::shard::{ConfigNum, ConnectGroup, Gid, GroupError, SHARDS, ShardConfig};
 use sim::oracle::CheckInfo;
-use sim::timeline::internal::ANSWERS_A_GET;
+use sim::timeline::ANSWERS_A_GET;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -69,7 +69,7 @@ impl BlackBox for SubmittedStores {
         PartUnderTest::options()
     }
 
-    sim::internal::released_option_methods!(BlackBox);
+    sim::released_option_methods!(BlackBox);
 
     fn wording(&self) -> Option<&dyn sim::system::Wording> {
         Some(&self.0)

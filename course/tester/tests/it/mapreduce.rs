@@ -7,7 +7,7 @@ use sim::runner::Record;
 use sim::scenario::Suite;
 use sim::scenario::dsl::s;
 use sim::testing::execute_plan;
-use sim::timeline::internal::Excerpt;
+use sim::timeline::Excerpt;
 use sim::timeline::{Timeline, story};
 
 /// As many as `run` takes.

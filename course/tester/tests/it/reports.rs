@@ -7,7 +7,7 @@ use shardlab_labs::shard::{ConfigNum, GroupCall, GroupClerk, ShardGroup};
 use shardlab_labs::{Bytes, Env, NodeId, Submission};
 use sim::runner::Record;
 use sim::testing::execute_plan;
-use sim::timeline::internal::{Excerpt, key_sentence};
+use sim::timeline::{Excerpt, key_sentence};
 use sim::timeline::{Timeline, story};
 
 fn first_failure(submission: Submission, scenario: &str, bug: &str) -> Timeline {

@@ -6,7 +6,7 @@ use super::{Grade, GradeFormat, markdown};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::{fs, io};
-use userio::internal::{WriteRule, is_stream, write_file, write_file_as};
+use userio::{WriteRule, is_stream, write_file, write_file_as};
 
 /// Classroom 50 shows students this file, and none of the feedback in `result.json`.
 const RELEASE_BODY: &str = "release-body.md";

@@ -1,5 +1,5 @@
 //! The shard controller of format 1. Its commands, their effects and its list of configurations
-//! are today's. The clusters in `tests/compat` fail to convert if that changes.
+//! are today's. The clusters in `tests/stored` fail to convert if that changes.
 
 use super::sessions::OldSessions;
 use super::{OldEntry, commands, open_snapshot};

@@ -1,5 +1,5 @@
 //! Logs of format 1 with what real clusters rarely leave behind: duplicates, and each stage of a
-//! move. The clusters in `tests/compat` test the encoding.
+//! move. The clusters in `tests/stored` test the encoding.
 
 use super::*;
 use crate::compat::format_1::{ShardProblem, latest_copy};

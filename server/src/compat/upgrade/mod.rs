@@ -244,8 +244,8 @@ fn check_copied_back(dir: &NodeDir) -> Result<(), UpgradeError> {
 fn keep_config(file: &Path) -> Result<(), UpgradeError> {
     let mut copy = file.as_os_str().to_owned();
     copy.push(format!(".{RETIRED}"));
-    let copied = crate::files::read_to_rewrite(file)
-        .and_then(|text| userio::internal::write_file(&copy, &text));
+    let copied =
+        crate::files::read_to_rewrite(file).and_then(|text| userio::write_file(&copy, &text));
     copied.map_err(node_dir::failed(copy.as_ref()))
 }
 

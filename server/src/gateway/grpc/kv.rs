@@ -11,9 +11,9 @@ use crate::gateway::http::operations::{self, GatewayInterface};
 use crate::gateway::http::{Problem, WATCH_PACE, WatchSeats, read_page, tag_condition};
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt};
-use kvapi::internal::{Action, KeyOp};
+use kvapi::{Action, KeyOp};
 use kvapi::{ChangeKind, MAX_TTL_MILLIS, Precondition, Ttl};
-use shardlab::internal::cluster::FeedItem;
+use shardlab::operations::FeedItem;
 use shardlab::shardkv::MAX_TOKEN;
 use tonic::Status;
 

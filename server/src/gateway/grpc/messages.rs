@@ -1,4 +1,4 @@
-//! The messages of `proto/shardlab/v1/kv.proto`, which documents them. The generated code is
+//! The messages of `server/proto/shardlab/v1/kv.proto`, which documents them. The generated code is
 //! checked in, so that a build needs no compiler for that file. `scripts/api/tests/proto.rs`
 //! generates it.
 

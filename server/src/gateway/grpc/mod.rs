@@ -1,4 +1,4 @@
-//! gRPC: the service of `proto/shardlab/v1/kv.proto`, and the standard services for health and
+//! gRPC: the service of `server/proto/shardlab/v1/kv.proto`, and the standard services for health and
 //! reflection. It shares the listener, the access rules, the limits and the operations of HTTP.
 //!
 //! * `connection`: runs the calls of one connection; `cork`: combines their replies;

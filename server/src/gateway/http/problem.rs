@@ -78,7 +78,7 @@ impl Problem {
     }
 
     pub fn no_room() -> Problem {
-        let detail = format!("not executed: {}", kvapi::internal::NO_ROOM);
+        let detail = format!("not executed: {}", kvapi::NO_ROOM);
         Problem::refused(StatusCode::INSUFFICIENT_STORAGE, detail)
     }
 

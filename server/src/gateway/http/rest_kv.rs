@@ -12,7 +12,7 @@ use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
 use axum::response::IntoResponse;
 use bytes::Bytes;
-use kvapi::internal::{Action, KeyOp};
+use kvapi::{Action, KeyOp};
 use serde::Serialize;
 use shardlab::kvraft::MAX_SCAN;
 use std::sync::Arc;

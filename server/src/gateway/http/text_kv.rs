@@ -15,7 +15,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures::stream;
 use kvapi::Precondition;
-use kvapi::internal::{Action, KeyOp};
+use kvapi::{Action, KeyOp};
 use serde::{Deserialize, Serialize};
 use shardlab::kvraft::MAX_SCAN;
 use std::borrow::Cow;

@@ -22,7 +22,7 @@ use futures::future::ready;
 use futures::stream::{self, StreamExt};
 use serde::Serialize;
 use serde_json::json;
-use shardlab::internal::cluster::{FeedItem, WatchPace};
+use shardlab::operations::{FeedItem, WatchPace};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;

@@ -8,7 +8,7 @@ use crate::gateway::Context;
 use crate::gateway::http::Access;
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use kvapi::internal::Transaction;
+use kvapi::Transaction;
 use kvapi::{MAX_BATCH_BYTES, MAX_BATCH_OPS, MAX_KEY, MAX_VALUE, shard_of_slot, slot_of};
 use protocols::{
     Backend, BackendError, ClusterHealth, Endpoint, Permission, ShardOwner, TxnFuture,
@@ -180,7 +180,7 @@ fn checked_shard(txn: &Transaction, shards: u32) -> Result<usize, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kvapi::internal::{Action, KeyOp};
+    use kvapi::{Action, KeyOp};
 
     #[test]
     fn a_transaction_that_would_fail_its_batch_is_refused_alone() {

@@ -11,7 +11,7 @@ use super::observer::RequestObserver;
 use crate::client::disks::explain_refusal;
 use crate::client::{Client, ClientError};
 use futures::FutureExt;
-use kvapi::internal::Transaction;
+use kvapi::Transaction;
 use kvapi::{MAX_BATCH_BYTES, MAX_BATCH_OPS, TxnReply};
 use protocols::{BackendError, TxnFuture};
 use std::collections::VecDeque;
@@ -257,7 +257,7 @@ impl LaneBacklog {
     /// Refuses those of the `sent` transactions that add data. The others become the next batch,
     /// without newer ones, which could get it refused again.
     fn refuse_data(&mut self, sent: usize, observer: &RequestObserver) {
-        let adds = |queued: &QueuedTxn| shardlab::internal::adds_data(&queued.submission.txn);
+        let adds = |queued: &QueuedTxn| shardlab::adds_data(&queued.submission.txn);
         let batch = &mut self.waiting.make_contiguous()[..sent];
         batch.sort_by_key(|queued| !adds(queued));
         let refused = batch.partition_point(adds);

@@ -6,7 +6,7 @@ use crate::cluster::load::LoadRecorder;
 use crate::cluster::registry::NodeInfo;
 use crate::metrics::Metrics;
 use bytes::Bytes;
-use kvapi::internal::{Action, KeyOp};
+use kvapi::{Action, KeyOp};
 use kvapi::{MAX_VALUE, OpResult, OpStatus};
 use shardlab::rsm::Failure;
 

@@ -4,7 +4,7 @@
 use super::lane::Submission;
 use crate::cluster::load::LoadRecorder;
 use crate::metrics::Metrics;
-use kvapi::internal::{Action, Transaction};
+use kvapi::{Action, Transaction};
 use kvapi::{OpResult, OpStatus, TxnReply};
 use protocols::BackendError;
 use shardlab::shardmaster::GroupId;

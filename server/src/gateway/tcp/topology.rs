@@ -13,7 +13,7 @@ use crate::gateway::Context;
 use futures::future::{join, join_all};
 use labrpc::NodeId;
 use protocols::{Availability, ClusterHealth, Endpoint, ShardOwner};
-use shardlab::internal::cluster::Holdings;
+use shardlab::operations::Holdings;
 use shardlab::shardmaster::{ConfigNum, GroupId, ShardConfig, ShardId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

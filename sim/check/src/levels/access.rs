@@ -3,8 +3,8 @@
 //! Other operations are omitted, and so are all operations on the keys that they may change. What
 //! remains can only be more consistent than the whole history.
 
-use history::internal::{HistoryView, OperationView};
 use history::{Call, Expect, Key, OpId, Operation, Outcome, Reply, Value};
+use history::{HistoryView, OperationView};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A key with one of its values. Both are numbers, and value 0 means that the key is absent.

@@ -4,7 +4,7 @@ use super::access::Accesses;
 use super::{ConsistencyLevel, LevelVerdict, LevelVerdicts, causal, sequential};
 use crate::SearchWatch;
 use crate::lin::{Limits, Verdict};
-use history::internal::HistoryView;
+use history::HistoryView;
 
 /// Like [`check_levels_watched`](super::check_levels_watched).
 pub fn check_levels_of_view(

@@ -9,8 +9,8 @@
 
 use super::view::check_store;
 use super::{Limits, Verdict};
-use history::internal::{HistoryView, KvCall};
 use history::{At, Call, History, Outcome, Reply};
+use history::{HistoryView, KvCall};
 
 /// If the search needs more memory than this, the checker tries the hints.
 const UNAIDED_MEMORY: usize = 4 << 20;

@@ -44,7 +44,7 @@ pub use search::{Model, NEVER, Search, SearchResult, Timed, sort};
 pub use spec::{Kv, Register, Spec};
 
 use crate::SearchWatch;
-use history::internal::HistoryView;
+use history::HistoryView;
 use history::{History, ObjectModel};
 use std::collections::VecDeque;
 use std::fmt;

@@ -8,8 +8,8 @@
 
 use super::search::NEVER;
 use super::table::{Table, hash_bytes};
-use history::internal::{ClearedStore, HistoryView, OperationView, cleared_store};
 use history::{Call, History, Key, OpId, Operation, Outcome, Reply};
+use history::{ClearedStore, HistoryView, OperationView, cleared_store};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 

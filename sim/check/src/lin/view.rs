@@ -2,8 +2,8 @@
 
 use super::{Decision, Kv, Limits, Register, Spec, Verdict};
 use crate::SearchWatch;
+use history::HistoryView;
 use history::ObjectModel;
-use history::internal::HistoryView;
 
 /// Like [`check`](super::check) with the specification [`Kv`].
 pub fn check_store(history: HistoryView<'_>, limits: Limits) -> Verdict {

@@ -10,8 +10,8 @@ mod txns;
 
 use crate::workload::Workload;
 use labrpc::Time;
-use sim::internal::{KafkaLog, SetElements};
 use sim::oracle::CheckInfo;
+use sim::{KafkaLog, SetElements};
 use std::collections::BTreeMap;
 
 /// A run uses only the checker of its workload.

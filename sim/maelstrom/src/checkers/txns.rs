@@ -2,9 +2,9 @@
 
 use crate::workload::Workload;
 use serde_json::{Value, json};
+use sim::ConsistencyModel;
 use sim::history::ObjectModel;
 use sim::history::file::{HistoryFile, HistoryOptions, TxnWorkload};
-use sim::internal::ConsistencyModel;
 use sim::serializability::{TxnCheck, TxnVerdict};
 use std::collections::BTreeSet;
 

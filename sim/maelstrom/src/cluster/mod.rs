@@ -17,7 +17,7 @@ use clap::ValueEnum;
 use futures::future::BoxFuture;
 use labrpc::settings::FileSystem;
 use labrpc::{Direction, Env, Kind, NodeId, lock};
-use sim::internal::UserProgram;
+use sim::UserProgram;
 use sim::oracle::CheckInfo;
 use sim::plan::Plan;
 use sim::system::SystemOptions;
@@ -88,7 +88,7 @@ impl BlackBox for ProgramUnderTest {
         options
     }
 
-    sim::internal::released_option_methods!(BlackBox);
+    sim::released_option_methods!(BlackBox);
 
     fn module(&self) -> Option<&str> {
         self.host.module()

@@ -4,9 +4,9 @@ use super::NodeScenario::{self, LongPartitions, NoFaults, Only, Swarm};
 use super::options::RunShape;
 use labrpc::Rng;
 use labrpc::sim::{DurationRange, NetConditions, SimDuration};
-use sim::internal::FaultKind::{self, *};
-use sim::internal::{Episode, FaultDraw, FaultProfile, SystemShape};
+use sim::FaultKind::{self, *};
 use sim::plan::{Action, Fault, Plan, Selector};
+use sim::{Episode, FaultDraw, FaultProfile, SystemShape};
 use std::ops::RangeInclusive;
 
 /// The milliseconds before a fault.

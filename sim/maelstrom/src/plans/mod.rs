@@ -20,7 +20,7 @@ use labrpc::Rng;
 use labrpc::sim::{DurationRange, NetConditions, SimDuration};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use sim::internal::ConsistencyModel;
+use sim::ConsistencyModel;
 use sim::plan::{Action, Condition, KvOp, OnTimeout, Op, Plan, RuleAction, Selector, Step};
 use sim::scenario::dsl::idle_client;
 use std::time::Duration;

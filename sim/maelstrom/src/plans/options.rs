@@ -6,7 +6,7 @@ use crate::wire::FirstNode;
 use crate::workload::Workload;
 use clap::value_parser;
 use labrpc::sim::{DurationRange, NodeSet, SimDuration};
-use sim::internal::ConsistencyModel;
+use sim::ConsistencyModel;
 
 /// The runner needs two more nodes, the warm-up one, and no node has the id 0.
 pub const MAX_NODES: u32 = NodeSet::CAPACITY - 4;

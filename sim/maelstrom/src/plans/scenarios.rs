@@ -7,7 +7,7 @@ use crate::workload::Workload;
 use clap::ValueEnum;
 use clap::builder::PossibleValue;
 use labrpc::sim::{DurationRange, RunLimits, SimDuration};
-use sim::internal::FaultKind::{self, *};
+use sim::FaultKind::{self, *};
 use sim::plan::{Action, Plan, RuleAction, Selector};
 use sim::scenario::dsl::idle_client;
 use std::sync::LazyLock;

@@ -43,7 +43,7 @@ fn an_option_that_cannot_apply_is_refused() {
 
 #[test]
 fn other_command_lines_are_left_to_the_caller() {
-    NodeTrial::run(None, "3A --seeds 5").expect(USAGE, maelstrom::ABOUT);
+    NodeTrial::run(None, "3A --seeds 5").expect(USAGE, "needs a node to test");
 }
 
 #[test]

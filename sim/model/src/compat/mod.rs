@@ -1,21 +1,9 @@
-//! The plans, traits and methods of release 220e376. Its other names are in the package `sim`.
-//!
-//! A system of that release implements the traits in [`raft`] and [`kv`]. These cannot be aliases:
-//! its code names fields that have other names today, and matches enums that have grown.
+//! The plans and check names of earlier releases.
 
-// The old names refer to each other. Constants and functions stand in for renamed variants.
-#![allow(deprecated, non_snake_case, non_upper_case_globals)]
-
-mod adapter;
-mod items;
-pub mod kv;
-mod members;
 mod option_methods;
 mod plan_lines;
 pub(crate) mod plan_meaning;
 pub(crate) mod plan_words;
-pub mod raft;
-mod raft_data;
 
 /// The checks that have another name today, each with that name.
 pub const CHECKS: [(&str, &str); 7] = [

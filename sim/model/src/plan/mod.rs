@@ -6,7 +6,6 @@
 
 pub(crate) mod check;
 pub(crate) mod cluster_procedure;
-mod compat;
 mod dsl;
 pub(crate) mod extended;
 mod keys;
@@ -28,8 +27,6 @@ mod txn;
 pub use check::PlanError;
 #[doc(hidden)]
 pub use check::check_printable;
-#[doc(hidden)]
-pub use compat::ExtendedCall;
 #[doc(hidden)]
 pub use dsl::SETTLE;
 #[doc(hidden)]

@@ -272,7 +272,7 @@ impl<B: BlackBox> SystemUnderTest for BlackBoxUnderTest<B> {
         options
     }
 
-    crate::internal::released_option_methods!(SystemUnderTest);
+    crate::released_option_methods!(SystemUnderTest);
 
     fn checkers(&self, plan: &Plan) -> Vec<Box<dyn RunChecker>> {
         self.0.checkers(plan)

@@ -8,9 +8,9 @@
 use super::Knobs;
 use super::logged_call::LoggedCall;
 use futures::future::BoxFuture;
-use history::internal::KvCall;
+use history::KvCall;
 use history::{Call, Key, Reply, quoted};
-use kvapi::internal::Transaction;
+use kvapi::Transaction;
 use kvapi::{ChangePage, ClockTick};
 use labrpc::{Env, Index, NodeId, Time};
 use std::fmt;

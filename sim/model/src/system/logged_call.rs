@@ -1,7 +1,7 @@
 //! The call of a client in a log, as the oracle works on it.
 
 use super::kv::LoggedOperation;
-use history::internal::KvCall;
+use history::KvCall;
 
 /// The successor of [`LoggedOperation`], which specifies the fields.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -5,7 +5,7 @@ use crate::plan::Knobs;
 use crate::plan::cluster_procedure::ClusterProcedure;
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use history::internal::escaped;
+use history::escaped;
 use labrpc::{Env, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};

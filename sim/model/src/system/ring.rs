@@ -280,7 +280,7 @@ impl SystemUnderTest for RingUnderTest {
         self.0.options()
     }
 
-    crate::internal::released_option_methods!(SystemUnderTest);
+    crate::released_option_methods!(SystemUnderTest);
 
     fn as_ring(&self) -> Option<Arc<dyn RingSystem>> {
         Some(self.0.clone())

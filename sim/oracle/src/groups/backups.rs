@@ -7,7 +7,7 @@ use super::Oracles;
 use crate::store::reference_map::{ReferenceMap, StorePoint};
 use crate::store::reference_store::StoreId;
 use history::{Key, quoted};
-use sim_model::internal::{BackupKey, ClusterListing, ClusterProcedure, ClusterResult};
+use sim_model::{BackupKey, ClusterListing, ClusterProcedure, ClusterResult};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What clients had seen of each store when a procedure began.

@@ -17,17 +17,17 @@ use crate::store::reference_store::StoreLimits;
 use crate::store::reply_matches_log::{self, ReplyMatchesLog};
 use crate::store::stale_read::{self, StaleReads};
 use crate::store::watch::Watchers;
-use history::internal::{KvCall, escaped};
 use history::{Call, Key};
+use history::{KvCall, escaped};
 use labrpc::sim::{EventTime, NodeSet, Packet, View};
 use labrpc::{Index, NodeId, ShardChange, Time};
-use sim_check::internal::ExecutedCall;
+use sim_check::ExecutedCall;
 use sim_check::lin::Execution;
 use sim_model::checks::{CheckInfo, Needs, Violation};
-use sim_model::internal::{LoggedCall, RunSpec};
 use sim_model::plan::{Client, KvOp, Plan};
 use sim_model::system::SystemUnderTest;
 use sim_model::system::kv::{ClerkReply, LogPosition, ReplicaReply};
+use sim_model::{LoggedCall, RunSpec};
 use std::sync::Arc;
 
 /// The traffic of one group.

@@ -3,8 +3,8 @@
 
 use super::{MARKS, Mark, MarkSet};
 use crate::ghost::GroupIndex;
+use history::KvCall;
 use history::Reply;
-use history::internal::KvCall;
 use kvapi::TxnReply;
 use labrpc::{Event, Role, ShardChange};
 use sim_model::system::kv::ClerkReply;

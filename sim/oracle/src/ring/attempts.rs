@@ -5,10 +5,10 @@ use super::facts::RingSnapshots;
 use super::losses::{DataLoss, LossKind};
 use super::{RingOracle, WriteSet};
 use labrpc::NodeId;
-use sim_model::internal::{
+use sim_model::system::ring::RingQuorums;
+use sim_model::{
     MachineChange, MoveFailure, ProcedureFailure, RingListing, RingProcedure, RingSnapshot,
 };
-use sim_model::system::ring::RingQuorums;
 use std::collections::BTreeSet;
 
 /// One attempt of a procedure. Times are numbers of events.

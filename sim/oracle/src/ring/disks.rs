@@ -6,10 +6,10 @@
 use super::losses::LossKind;
 use super::{RingOracle, describe};
 use bytes::Bytes;
-use history::internal::escaped;
+use history::escaped;
 use labrpc::NodeId;
-use sim_model::internal::{CopyRequest, RingClaim, RingRows, RingSnapshot, RingVector};
 use sim_model::system::ring::RingStep;
+use sim_model::{CopyRequest, RingClaim, RingRows, RingSnapshot, RingVector};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What the oracle knows about the data of one server.

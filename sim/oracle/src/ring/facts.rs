@@ -4,11 +4,11 @@ use super::RingOracle;
 use super::losses::LossKind;
 use labrpc::NodeId;
 use labrpc::sim::EventTime;
-use sim_model::internal::{
+use sim_model::system::ring::RingQuorums;
+use sim_model::{
     MachineChange, ProcedureFailure, RingClaim, RingListing, RingProcedure, RingResult,
     RingSnapshot,
 };
-use sim_model::system::ring::RingQuorums;
 use std::collections::BTreeMap;
 
 /// The state of each running server.

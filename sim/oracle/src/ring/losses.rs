@@ -6,7 +6,7 @@
 use super::{ClientWrite, RingOracle};
 use bytes::Bytes;
 use labrpc::NodeId;
-use sim_model::internal::{RingRows, RingSnapshot};
+use sim_model::{RingRows, RingSnapshot};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What has happened to the data of a server.

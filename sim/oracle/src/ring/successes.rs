@@ -5,12 +5,10 @@ use super::facts::RingSnapshots;
 use super::losses::LossKind;
 use super::{RingOracle, describe};
 use bytes::Bytes;
-use history::internal::escaped;
+use history::escaped;
 use labrpc::NodeId;
-use sim_model::internal::{
-    MachineChange, RingListing, RingProcedure, RingResult, RingRow, RingSnapshot,
-};
 use sim_model::system::ring::RingQuorums;
+use sim_model::{MachineChange, RingListing, RingProcedure, RingResult, RingRow, RingSnapshot};
 use std::collections::BTreeMap;
 
 impl ProcedureAttempt {

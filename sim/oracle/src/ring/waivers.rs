@@ -1,7 +1,7 @@
 //! Notes which writes each waiver has covered, for the report of a run.
 
 use super::RingOracle;
-use history::internal::escaped;
+use history::escaped;
 use std::collections::BTreeSet;
 
 /// A report names at most this many keys of a waiver.

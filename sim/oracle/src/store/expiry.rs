@@ -11,10 +11,10 @@
 use super::reference_map::{StorePoint, TimeToLive};
 use super::reference_store::{Store, StoreId};
 use crate::ghost::CheckResult;
-use history::internal::{KvCall, MAX_TICK};
 use history::{Key, quoted};
+use history::{KvCall, MAX_TICK};
 use kvapi::Ttl;
-use kvapi::internal::{Action, KeyOp};
+use kvapi::{Action, KeyOp};
 use labrpc::Time;
 use labrpc::sim::TRUE_RATE;
 use sim_model::checks::{CheckInfo, Needs, When};

@@ -10,12 +10,12 @@
 use super::reference_changes::ReferenceChanges;
 use super::reference_operations::{KeyEffect, OpContext, evaluate};
 use bytes::Bytes;
-use history::internal::{KvCall, MAX_TTL_MILLIS, MAX_VALUE, cleared_store};
 use history::{Expect, Key, Reply, Value};
-use kvapi::internal::{Action, Transaction};
+use history::{KvCall, MAX_TTL_MILLIS, MAX_VALUE, cleared_store};
+use kvapi::{Action, Transaction};
 use kvapi::{ChangeKind, ClockTick, KeyChange, KeyInfo, OpStatus, Ttl, TxnReply};
 use labrpc::Index;
-use sim_model::internal::BackupKey;
+use sim_model::BackupKey;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A point in the life of a store. Points are ordered by time.
@@ -333,7 +333,7 @@ impl ReferenceMap {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kvapi::internal::KeyOp;
+    use kvapi::KeyOp;
 
     fn b(text: &'static str) -> Bytes {
         Bytes::from_static(text.as_bytes())

@@ -4,8 +4,8 @@
 //! other.
 
 use bytes::Bytes;
-use history::internal::{MAX_BATCH_BYTES, MAX_VALUE, add_decimals};
-use kvapi::internal::{Action, KeyOp};
+use history::{MAX_BATCH_BYTES, MAX_VALUE, add_decimals};
+use kvapi::{Action, KeyOp};
 use kvapi::{KeyInfo, OpResult, OpStatus, Precondition, Requirement, Ttl};
 
 /// A change of one key.

@@ -3,8 +3,8 @@
 //! it.
 
 use super::reference_map::{ReferenceMap, StorePoint};
+use history::KvCall;
 use history::Reply;
-use history::internal::KvCall;
 use kvapi::TxnReply;
 use labrpc::{Index, ShardChange};
 use sim_model::system::kv::LogPosition;

@@ -390,7 +390,7 @@ fn a_scan_reads_every_shard_from_its_owner() {
 
 #[test]
 fn a_read_only_transaction_shows_the_state_after_its_entry() {
-    use kvapi::internal::KeyOp;
+    use kvapi::KeyOp;
     use kvapi::{KeyInfo, OpResult, OpStatus, TxnReply};
     let mut service = CheckedService::new();
     service.invoke(1);

@@ -75,7 +75,7 @@ impl StaleReads {
 mod tests {
     use super::*;
     use crate::store::reference_store::StoreLimits;
-    use sim_model::internal::LoggedCall;
+    use sim_model::LoggedCall;
     use sim_model::system::kv::LogPosition;
 
     fn place(index: u64) -> LogPosition {

@@ -9,7 +9,7 @@ use super::reference_map::StorePoint;
 use crate::ghost::CheckResult;
 use crate::marks::{Mark, ServiceMarks};
 use history::Key;
-use history::internal::MAX_BATCH_BYTES;
+use history::MAX_BATCH_BYTES;
 use kvapi::ChangePage;
 use labrpc::settings;
 use labrpc::{Term, Tuning};

@@ -8,7 +8,7 @@ use labrpc::sim::{
     CrashPoint, DiskConditions, DiskVersion, MessageAction, NodeSet, Rule, SimCommand, SimDuration,
 };
 use labrpc::{Index, NodeId, Time};
-use sim_model::internal::ANY_FILE;
+use sim_model::ANY_FILE;
 use sim_model::plan::{Action, Fault, RuleAction, Selector};
 use sim_model::system::MessageClass;
 use sim_oracle::hash_of_command;

@@ -8,7 +8,7 @@ use super::shared::Shared;
 use crate::monitor::Monitored;
 use labrpc::sim::{SimDuration, SimHandle};
 use labrpc::{Env, Rng, SourceLine, Time, lock};
-use sim_model::internal::{CodeAct, CodeObserver, CodeRemark, LockPlace};
+use sim_model::{CodeAct, CodeObserver, CodeRemark, LockPlace};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;

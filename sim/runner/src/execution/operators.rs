@@ -13,8 +13,8 @@ use labrpc::sim::{
     BootFn, DiskConditions, DiskVersion, NodeSet, SimCommand, SimDuration, SimHandle,
 };
 use labrpc::{Env, NodeId, Time};
-use sim_model::internal::ClusterProcedure::{Members, Replace};
-use sim_model::internal::{MachineChange, Machines, OperatorCommand, Procedure, ProcedureFailure};
+use sim_model::ClusterProcedure::{Members, Replace};
+use sim_model::{MachineChange, Machines, OperatorCommand, Procedure, ProcedureFailure};
 use sim_oracle::runner_check;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

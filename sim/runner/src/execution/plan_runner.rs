@@ -7,7 +7,7 @@ use super::wait::monitor_change;
 use crate::monitor::{Interest, LogProgress, Monitored, ProtocolMonitor, TrafficCounter};
 use labrpc::sim::{BootFn, NodeSet, SimCommand, SimHandle, View};
 use labrpc::{Index, NodeId, Rng, Term, Time};
-use sim_model::internal::BUSIEST;
+use sim_model::BUSIEST;
 use sim_model::plan::{Plan, Selector};
 use sim_oracle::{Configuration, runner_violation};
 use std::cmp::Reverse;

@@ -9,8 +9,8 @@ use bytes::Bytes;
 use futures::future::{BoxFuture, LocalBoxFuture};
 use labrpc::sim::{NodeSet, SimHandle};
 use labrpc::{Env, Index, NodeId, Time};
-use sim_model::internal::{OperatorCommand, ProcedureFailure};
 use sim_model::plan::Client;
+use sim_model::{OperatorCommand, ProcedureFailure};
 use std::future::ready;
 use std::sync::Arc;
 
@@ -39,7 +39,7 @@ pub trait ProtocolRun: Send + Sync {
         runner: &mut PlanRunner,
     ) -> LocalBoxFuture<'_, Result<(), Stop>>;
 
-    /// Continues a [strict](sim_model::internal::RunSpec::is_strict) run after its final phase.
+    /// Continues a [strict](sim_model::RunSpec::is_strict) run after its final phase.
     fn strict_ending(
         self: Arc<Self>,
         _runner: &mut PlanRunner,

@@ -8,7 +8,7 @@ use super::servers::Started;
 use crate::monitor::Monitored;
 use labrpc::sim::{DurationRange, NodeSet, SimCommand, SimHandle};
 use labrpc::{NodeId, Reseed, Rng, Term, Time, lock};
-use sim_model::internal::RunSpec;
+use sim_model::RunSpec;
 use sim_model::plan::{KvOp, Plan};
 use sim_model::system::{SystemOptions, SystemUnderTest};
 use std::cmp::Reverse;

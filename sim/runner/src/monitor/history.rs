@@ -1,7 +1,7 @@
 //! Records the history of the clients of a key/value service.
 
-use history::internal::{HistoryView, KvCall, TxnTable};
 use history::{History, OpId, OperationError, Recorder};
+use history::{HistoryView, KvCall, TxnTable};
 use labrpc::sim::EventTime;
 use sim_model::system::kv::{CallError, ClerkReply};
 use sim_oracle::event_at;

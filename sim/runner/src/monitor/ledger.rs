@@ -13,9 +13,9 @@ use history::History;
 use labrpc::sim::{Digest, EventTime, Observed, Packet, SendOutcome, SimCommand, View};
 use labrpc::{Event, settings};
 use labrpc::{NodeId, Time};
-use sim_check::internal::{ExecutedCall, check_hinted, check_store};
 use sim_check::lin;
-use sim_model::internal::RunSpec;
+use sim_check::{ExecutedCall, check_hinted, check_store};
+use sim_model::RunSpec;
 use sim_model::plan::Plan;
 use sim_model::system::{
     CheckFailures, MessageSummary, RunChecker, SystemOptions, SystemUnderTest,
@@ -236,7 +236,7 @@ impl RunLedger {
 
     /// A node must stop when it learns that an operator has removed it from its ring.
     fn may_be_removed(&self, node: NodeId) -> bool {
-        use sim_model::internal::{Procedure::Ring, RingProcedure::Remove};
+        use sim_model::{Procedure::Ring, RingProcedure::Remove};
         let mut commands = self.spec.operators.iter().flat_map(|operator| &operator.commands);
         commands
             .any(|it| matches!(&it.run, Ring(Remove { servers, .. }) if servers.contains(&node)))

@@ -22,7 +22,7 @@ pub use waiters::Interest;
 
 use labrpc::sim::{EventTime, Observed, Observer, SimCommand, SimHandle, View};
 use labrpc::{NodeId, SourceLine};
-use sim_model::internal::{CodeEvent, CodeRemark};
+use sim_model::{CodeEvent, CodeRemark};
 use sim_oracle::{CheckInfo, Violation};
 use std::any::Any;
 

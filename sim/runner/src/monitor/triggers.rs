@@ -4,7 +4,7 @@ use crate::reports::ClientReport;
 use labrpc::settings;
 use labrpc::sim::{EventTime, NodeSet, Observed, Packet};
 use labrpc::{EntryPayload, Event, Kind, NodeId, Reseed, Rng, Role, ShardChange};
-use sim_model::internal::RunSpec;
+use sim_model::RunSpec;
 use sim_model::plan::TriggerEvent;
 use sim_model::system::{MessageClass, SystemUnderTest};
 use std::collections::VecDeque;

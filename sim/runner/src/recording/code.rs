@@ -4,10 +4,10 @@ use super::{Occurrence, RecordedEvent};
 use crate::reports::ServiceReport;
 use labrpc::sim::DiskAct;
 use labrpc::{Direction, NodeId};
-use sim_model::internal::{CodeAct, CodeEvent, CodeRemark};
+use sim_model::{CodeAct, CodeEvent, CodeRemark};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use timeline::internal::DELAYED;
+use timeline::DELAYED;
 use timeline::{EventKind, StateChange, TimelineEvent};
 
 /// Gives each event the line that its server has named for it.

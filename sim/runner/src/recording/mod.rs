@@ -11,13 +11,13 @@ pub(super) use text::describe_fault;
 
 use super::reports::{ClientReport, OperatorReport, ServiceReport};
 use bytes::Bytes;
-use history::internal::TxnTable;
+use history::TxnTable;
 use labrpc::sim::{AnyReport, DiskAct, DropReason, Observed, Packet, SendOutcome, SimCommand};
 use labrpc::{Direction, Event, Index, Kind, NodeId, SourceLine, Time};
-use sim_model::internal::{CodeAct, CodeRemark};
 use sim_model::plan::Plan;
 use sim_model::system::ring::{RingState, RingStep};
 use sim_model::system::{DurableChange, LogStep, MessageSummary, SystemUnderTest};
+use sim_model::{CodeAct, CodeRemark};
 use sim_oracle::ring::RingClientStep;
 use sim_oracle::{Configuration, GhostServer, MarkSet};
 use std::collections::{BTreeMap, VecDeque};

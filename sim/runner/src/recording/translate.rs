@@ -6,10 +6,10 @@ use super::text::{self, node_name, set_on};
 use super::{Insight, MessageContent, Occurrence, RecordedEvent, Recording, SentMessage};
 use crate::reports::{ClientReport, OperatorReport, OperatorStep, ServiceReport};
 use bytes::Bytes;
-use history::internal::escaped;
+use history::escaped;
 use labrpc::sim::{DiskAct, DropReason};
 use labrpc::{Direction, Event, Index, Kind, NodeId, Term};
-use sim_model::internal::UserProgram;
+use sim_model::UserProgram;
 use sim_model::plan::Plan;
 use sim_model::system::front_end::front_end;
 use sim_model::system::kv::LogPosition;
@@ -19,11 +19,11 @@ use sim_oracle::Violation;
 use sim_oracle::ring::{RingClientStep, describe};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use timeline::internal::{IN_REPLY_TO, MALFORMED};
 use timeline::protocol::{ShardStates, Translator, vote_text};
 use timeline::{
     DeliveryOutcome, EventKind, LogCopy, NodeLane, StateChange, Timeline, TimelineEvent,
 };
+use timeline::{IN_REPLY_TO, MALFORMED};
 
 impl Recording {
     /// The events, without a title and a verdict.

@@ -1,8 +1,8 @@
 //! Operations of a key/value service as text, for traces and violations.
 
 use bytes::Bytes;
-use history::internal::{HistoryView, KvCall, escaped, transaction_text};
 use history::{Expect, OpId, Outcome, Reply, quoted, txn_reply_text};
+use history::{HistoryView, KvCall, escaped, transaction_text};
 use kvapi::ChangePage;
 use sim_check::lin::Counterexample;
 use sim_model::system::controller::ControllerReply;

@@ -9,7 +9,7 @@ pub(crate) use operators::{OperatorReport, OperatorStep};
 
 use bytes::Bytes;
 use history::Call;
-use history::internal::KvCall;
+use history::KvCall;
 use labrpc::sim::Observed;
 use labrpc::{Index, NodeId, Term};
 use sim_model::system::controller::{ControllerReply, ControllerRequest};

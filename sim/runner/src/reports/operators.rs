@@ -1,7 +1,7 @@
 //! The steps of operators, and their texts in traces.
 
 use labrpc::NodeId;
-use sim_model::internal::{ClusterStep, MachineChange, Procedure, ProcedureFailure};
+use sim_model::{ClusterStep, MachineChange, Procedure, ProcedureFailure};
 use std::fmt;
 
 /// A step of the operator on this node.

@@ -7,13 +7,13 @@ use crate::ring::story::ring_plan;
 use crate::shard::two_groups::{READER, WRITER};
 use labrpc::sim::{DiskConditions, DurationRange, SimDuration};
 use labrpc::{NodeId, Rng, settings};
-use sim_kit::bounds::BoundSteps;
-use sim_kit::builder::PlanBuilder;
-use sim_kit::dsl::idle_client;
-use sim_kit::small_limits::size_between;
-use sim_model::internal::{Operator, OperatorCommand, Procedure, RingProcedure};
+use sim_model::kit::bounds::BoundSteps;
+use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::dsl::idle_client;
+use sim_model::kit::small_limits::size_between;
 use sim_model::plan::{Action, KvOp, Plan, Selector};
 use sim_model::system::ring::{RingKnobs, RingQuorums};
+use sim_model::{Operator, OperatorCommand, Procedure, RingProcedure};
 use std::ops::RangeInclusive;
 
 /// The clients that write at the same time.

@@ -3,7 +3,7 @@
 use crate::nemesis::frequent_snapshots;
 use crate::raft::membership::enable_requirements;
 use labrpc::sim::SimDuration;
-use sim_kit::builder::PlanBuilder;
+use sim_model::kit::builder::PlanBuilder;
 use sim_model::plan::{
     Action, Client, KvOp, MessageClass, Op, Plan, ReadMode, RuleAction, Selector,
 };

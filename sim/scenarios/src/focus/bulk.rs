@@ -2,7 +2,7 @@
 
 use crate::nemesis::{NemesisSteps, crash, later};
 use labrpc::sim::{DurationRange, SimDuration};
-use sim_kit::builder::PlanBuilder;
+use sim_model::kit::builder::PlanBuilder;
 use sim_model::plan::{Action, Client, KvOp, Op, Plan, Selector};
 
 pub(super) fn add_client(plan: &mut Plan, from: SimDuration, ops: Vec<Op>) {

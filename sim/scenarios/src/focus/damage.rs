@@ -12,10 +12,10 @@ use crate::nemesis::{NemesisSteps, crash, frequent_snapshots, it};
 use labrpc::Rng;
 use labrpc::settings;
 use labrpc::sim::{DurationRange, SimDuration};
-use sim_kit::bounds::BoundSteps;
-use sim_kit::builder::PlanBuilder;
-use sim_kit::dsl::idle_client;
-use sim_model::internal::RunSpec;
+use sim_model::RunSpec;
+use sim_model::kit::bounds::BoundSteps;
+use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::dsl::idle_client;
 use sim_model::plan::{Action, Engines, KvOp, Plan, Selector, Step, TriggerEvent};
 
 pub(super) const FOCUS: Focus = Focus {

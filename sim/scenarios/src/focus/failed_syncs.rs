@@ -7,8 +7,8 @@ use super::Focus;
 use crate::nemesis::{NemesisSteps, crash, frequent_snapshots, it};
 use labrpc::settings;
 use labrpc::sim::{DiskConditions, DurationRange, SimDuration};
-use sim_kit::builder::PlanBuilder;
-use sim_kit::faults;
+use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::faults;
 use sim_model::plan::{Action, Engines, Plan, Selector, TriggerEvent};
 
 pub(super) const FOCUS: Focus = Focus {

@@ -5,9 +5,9 @@
 use super::Focus;
 use super::activities::{allow_replacements, rule_for_all};
 use labrpc::sim::SimDuration;
-use sim_kit::bounds::BoundSteps;
-use sim_kit::builder::PlanBuilder;
-use sim_kit::dsl::ScriptSteps;
+use sim_model::kit::bounds::BoundSteps;
+use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::dsl::ScriptSteps;
 use sim_model::plan::{Action, Plan, RuleAction, Selector};
 use sim_model::system::Difference;
 

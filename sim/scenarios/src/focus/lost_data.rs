@@ -10,8 +10,8 @@ use super::Focus;
 use crate::nemesis::crash;
 use labrpc::Rng;
 use labrpc::sim::{DurationRange, SimDuration};
-use sim_kit::bounds::BoundSteps;
-use sim_kit::builder::PlanBuilder;
+use sim_model::kit::bounds::BoundSteps;
+use sim_model::kit::builder::PlanBuilder;
 use sim_model::plan::{Action, Plan, RuleAction, Selector};
 
 pub(super) const FOCUS: Focus = Focus {

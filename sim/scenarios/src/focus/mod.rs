@@ -19,7 +19,7 @@ mod stale_messages;
 mod steady_work;
 
 use labrpc::sim::SimDuration;
-use sim_kit::builder::{FocusChoice, PlanBuilder};
+use sim_model::kit::builder::{FocusChoice, PlanBuilder};
 use sim_model::plan::{Action, Plan, SETTINGS};
 
 pub(crate) struct Focus {
@@ -74,7 +74,7 @@ pub(crate) fn install(builder: &mut PlanBuilder, plan: &mut Plan, duration: SimD
     plan.faults.retain(|fault| matches!(fault.action, Action::Invoke { .. }));
     plan.sampled.push(format!("focus {}: {}", focus.name, focus.about));
     (focus.install)(builder, plan, duration);
-    sim_kit::small_limits::vary_engine(builder, plan);
+    sim_model::kit::small_limits::vary_engine(builder, plan);
     for setting in SETTINGS {
         if !builder.supports(setting.name) {
             builder.spec.unset(setting.name);

@@ -8,8 +8,8 @@ use super::bulk::{add_client, make_data_travel, put};
 use labrpc::Rng;
 use labrpc::settings;
 use labrpc::sim::SimDuration;
-use sim_kit::builder::PlanBuilder;
-use sim_kit::small_limits::size_between;
+use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::small_limits::size_between;
 use sim_model::plan::{Condition, Knobs, KvOp, OnTimeout, Op, Plan, Selector, Step};
 
 pub(super) const FOCUS: Focus = Focus {

@@ -1,9 +1,9 @@
 //! A part of the focus on damage: a ring loses a member for good, or one returns on an old copy.
 
 use labrpc::settings;
-use sim_kit::bounds::BoundSteps;
-use sim_kit::builder::PlanBuilder;
-use sim_kit::dsl::idle_client;
+use sim_model::kit::bounds::BoundSteps;
+use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::dsl::idle_client;
 use sim_model::plan::{Action, KvOp, Plan, Selector};
 use sim_model::system::MessageClass::{AntiEntropy, Handoff, ReadRepair, Replicate};
 use sim_model::system::ring::{RingKnobs, RingQuorums};

@@ -8,7 +8,7 @@ use super::activities::{
 };
 use crate::nemesis::{NemesisSteps, crash, it, later, other, remove_rule};
 use labrpc::sim::{DiskConditions, DurationRange, SimDuration};
-use sim_kit::builder::PlanBuilder;
+use sim_model::kit::builder::PlanBuilder;
 use sim_model::plan::{Action, MessageClass, Plan, RuleAction, Selector, Trigger, TriggerEvent};
 
 pub(super) const FOCUS: Focus = Focus {

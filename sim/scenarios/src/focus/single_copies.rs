@@ -6,8 +6,8 @@
 use super::Focus;
 use super::activities::data_move;
 use labrpc::sim::SimDuration;
-use sim_kit::bounds::BoundSteps;
-use sim_kit::dsl::idle_client;
+use sim_model::kit::bounds::BoundSteps;
+use sim_model::kit::dsl::idle_client;
 use sim_model::plan::{Action, Client, KvOp, Op, Selector, Step};
 use sim_model::system::ring::RingQuorums;
 

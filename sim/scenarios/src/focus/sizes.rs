@@ -10,9 +10,9 @@ use kvapi::{MAX_BATCH_BYTES, MAX_KEY, MAX_VALUE};
 use labrpc::Rng;
 use labrpc::settings;
 use labrpc::sim::SimDuration;
-use sim_kit::builder::PlanBuilder;
-use sim_kit::small_limits::{self, size_between};
-use sim_model::internal::RunSpec;
+use sim_model::RunSpec;
+use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::small_limits::{self, size_between};
 use sim_model::plan::{Engines, KvOp, Op, Plan, PlannedOp};
 use sim_model::system::ring::RingQuorums;
 

@@ -11,8 +11,8 @@ use super::activities::{
 use crate::kv::load::{Load, Mix};
 use crate::nemesis::{crash, release, rule};
 use labrpc::sim::{DurationRange, SimDuration};
-use sim_kit::bounds::BoundSteps;
-use sim_kit::builder::PlanBuilder;
+use sim_model::kit::bounds::BoundSteps;
+use sim_model::kit::builder::PlanBuilder;
 use sim_model::plan::{Action, MessageClass, Plan, RuleAction, Selector, Step};
 
 pub(super) const FOCUS: Focus = Focus {

@@ -6,8 +6,8 @@
 use super::Focus;
 use super::activities::data_move;
 use labrpc::sim::SimDuration;
-use sim_kit::bounds::BoundSteps;
-use sim_kit::dsl::ScriptSteps;
+use sim_model::kit::bounds::BoundSteps;
+use sim_model::kit::dsl::ScriptSteps;
 use sim_model::plan::{Action, Knobs, Plan, ReadMode, Selector, Step};
 
 pub(super) const FOCUS: Focus = Focus {

@@ -5,9 +5,9 @@ use super::load::{Load, Mix};
 use super::targeted::cluster;
 use super::{get, idle_clients, put};
 use labrpc::sim::SimDuration;
-use sim_kit::builder::{ELECTION_TIMEOUT, PlanBuilder};
-use sim_kit::dsl::{SETTLE, ScriptSteps, controlled_cluster, s};
-use sim_kit::{Requirement, Scenario};
+use sim_model::kit::builder::{ELECTION_TIMEOUT, PlanBuilder};
+use sim_model::kit::dsl::{SETTLE, ScriptSteps, controlled_cluster, s};
+use sim_model::kit::{Requirement, Scenario};
 use sim_model::plan::{Action, KvOp, Plan, ReadMode, Selector};
 
 pub const SCENARIOS: &[Scenario] = &[

@@ -3,8 +3,8 @@
 use super::load::{Load, Mix};
 use super::{ServiceFaultSteps, get, idle_clients, put};
 use labrpc::sim::SimDuration;
-use sim_kit::Scenario;
-use sim_kit::builder::{ELECTION_TIMEOUT, PlanBuilder, unreliable_network};
+use sim_model::kit::Scenario;
+use sim_model::kit::builder::{ELECTION_TIMEOUT, PlanBuilder, unreliable_network};
 use sim_model::plan::{Action, Client, Condition, KvOp, OnTimeout, Op, Plan, Selector, Step};
 
 pub const SCENARIOS: &[Scenario] = &[

@@ -1,12 +1,12 @@
-//! The efficiency scenarios of a key/value service. [`sim_kit::bounds`] explains their
+//! The efficiency scenarios of a key/value service. [`sim_model::kit::bounds`] explains their
 //! purpose.
 
 use super::{get, idle_clients, put};
 use labrpc::sim::{DurationRange, SimDuration};
-use sim_kit::Scenario;
-use sim_kit::bounds::{BoundSteps, Filter, LATENCY, steady_cluster};
-use sim_kit::builder::PlanBuilder;
-use sim_kit::dsl::{SETTLE, ScriptSteps, s};
+use sim_model::kit::Scenario;
+use sim_model::kit::bounds::{BoundSteps, Filter, LATENCY, steady_cluster};
+use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::dsl::{SETTLE, ScriptSteps, s};
 use sim_model::plan::{
     Action, Condition, KvOp, Plan, PlannedOp, PlannedTtl, ReadMode, RuleAction, Selector, Step,
 };

@@ -6,10 +6,10 @@ use super::targeted::cluster;
 use super::{get, put};
 use labrpc::settings;
 use labrpc::sim::{CrashTiming, DiskConditions, DurationRange, Effect, SimDuration};
-use sim_kit::bounds::BoundSteps;
-use sim_kit::builder::PlanBuilder;
-use sim_kit::dsl::{ScriptSteps, s};
-use sim_kit::{Requirement, Scenario};
+use sim_model::kit::bounds::BoundSteps;
+use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::dsl::{ScriptSteps, s};
+use sim_model::kit::{Requirement, Scenario};
 use sim_model::plan::{Action, Condition, Engines, KvOp, Plan, Selector};
 use sim_model::system::MessageClass;
 
@@ -100,7 +100,7 @@ fn cluster_on_disk(builder: &mut PlanBuilder) -> Plan {
     plan.knobs.engines = Engines::Disk;
     plan.knobs.snapshot_bytes = Some(500);
     (plan.knobs.cache_bytes, plan.knobs.buffer_bytes, plan.knobs.chunk) = (16 << 10, 2_000, 256);
-    sim_kit::small_limits::vary_engine(builder, &plan);
+    sim_model::kit::small_limits::vary_engine(builder, &plan);
     plan
 }
 

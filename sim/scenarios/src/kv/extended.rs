@@ -5,8 +5,8 @@ use super::load::{Load, Mix};
 use crate::raft::chaos::chaos;
 use labrpc::NodeId;
 use labrpc::sim::SimDuration;
-use sim_kit::Scenario;
-use sim_kit::builder::{ELECTION_TIMEOUT, PlanBuilder, unreliable_network};
+use sim_model::kit::Scenario;
+use sim_model::kit::builder::{ELECTION_TIMEOUT, PlanBuilder, unreliable_network};
 use sim_model::plan::{Action, Fault, Plan, ReadMode, Selector};
 
 pub const SCENARIOS: &[Scenario] = &[

@@ -2,9 +2,9 @@
 //! the same keys.
 
 use labrpc::Rng;
-use sim_kit::builder::PlanBuilder;
-use sim_model::history::internal::MAX_KEY;
-use sim_model::internal::PlannedCall;
+use sim_model::PlannedCall;
+use sim_model::history::MAX_KEY;
+use sim_model::kit::builder::PlanBuilder;
 use sim_model::plan::{ExpireOption, KvOp, Op, Plan, PlannedCommand};
 
 /// The share of the seeds with transactions, and of their transactions, in parts per million.

@@ -4,9 +4,9 @@
 use super::targeted::cluster;
 use super::{idle_clients, put};
 use labrpc::sim::SimDuration;
-use sim_kit::Scenario;
-use sim_kit::builder::PlanBuilder;
-use sim_kit::dsl::{SETTLE, ScriptSteps, controlled_cluster, s, servers};
+use sim_model::kit::Scenario;
+use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::dsl::{SETTLE, ScriptSteps, controlled_cluster, s, servers};
 use sim_model::plan::{Action, Client, KvOp, Op, Plan, RuleAction, Selector};
 use sim_model::system::MessageClass;
 

@@ -3,10 +3,10 @@
 
 use super::{get, idle_clients, put};
 use kvapi::{MAX_BATCH_BYTES, MAX_KEY, MAX_VALUE};
-use sim_kit::bounds::BoundSteps;
-use sim_kit::builder::PlanBuilder;
-use sim_kit::dsl::ScriptSteps;
-use sim_kit::{Requirement, Scenario};
+use sim_model::kit::bounds::BoundSteps;
+use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::dsl::ScriptSteps;
+use sim_model::kit::{Requirement, Scenario};
 use sim_model::plan::{KvOp, Plan, PlannedOp, PlannedTtl, Selector, Verb};
 
 pub const SCENARIOS: &[Scenario] = &[

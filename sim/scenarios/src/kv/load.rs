@@ -2,7 +2,7 @@
 
 use labrpc::Rng;
 use labrpc::sim::SimDuration;
-use sim_kit::builder::PlanBuilder;
+use sim_model::kit::builder::PlanBuilder;
 use sim_model::plan::{Client, KvOp, Op, Selector};
 
 /// For half of the seeds, any server may answer this share of the reads of one key. In parts per

@@ -20,8 +20,8 @@ pub(crate) mod transactions;
 pub use follower_reads::read_throughput;
 
 use labrpc::sim::SimDuration;
-use sim_kit::builder::{ELECTION_TIMEOUT, PlanBuilder};
-use sim_kit::dsl::idle_client;
+use sim_model::kit::builder::{ELECTION_TIMEOUT, PlanBuilder};
+use sim_model::kit::dsl::idle_client;
 use sim_model::plan::{Action, Client, KvOp, Plan, Selector};
 
 pub(crate) fn get(key: &str) -> KvOp {

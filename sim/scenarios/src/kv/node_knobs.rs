@@ -1,7 +1,7 @@
 //! The combination of knobs that real nodes always have. Independent draws would almost never give
 //! all of them at once.
 
-use sim_kit::builder::PlanBuilder;
+use sim_model::kit::builder::PlanBuilder;
 use sim_model::plan::{Knobs, Plan, ReadMode};
 
 /// The share of the seeds, in parts per million. Some faults then need other knobs, and set them.

@@ -4,10 +4,10 @@
 use super::transaction_load::{TxnLoad, key_of, keys_beside};
 use labrpc::Rng;
 use labrpc::sim::SimDuration;
-use sim_kit::builder::PlanBuilder;
-use sim_model::history::internal::MAX_TTL_MILLIS;
-use sim_model::internal::{Pipeline, PipelineStep, PlannedCall};
+use sim_model::history::MAX_TTL_MILLIS;
+use sim_model::kit::builder::PlanBuilder;
 use sim_model::plan::{ClientProtocol, Op, Plan, PlannedOp, PlannedTtl, Verb};
+use sim_model::{Pipeline, PipelineStep, PlannedCall};
 use std::collections::BTreeSet;
 
 /// The share of the seeds without a focus that have pipelines, in parts per million.

@@ -7,9 +7,9 @@
 use super::load::Load;
 use super::{get, idle_clients, put};
 use labrpc::sim::{DurationRange, SimDuration};
-use sim_kit::Scenario;
-use sim_kit::builder::PlanBuilder;
-use sim_kit::dsl::{SETTLE, ScriptSteps, controlled_cluster, s, servers};
+use sim_model::kit::Scenario;
+use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::dsl::{SETTLE, ScriptSteps, controlled_cluster, s, servers};
 use sim_model::plan::{Action, KvOp, Plan, ReadMode, RuleAction, Selector, Step};
 use sim_model::system::MessageClass;
 

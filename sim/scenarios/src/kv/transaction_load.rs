@@ -5,7 +5,7 @@
 
 use labrpc::Rng;
 use labrpc::sim::SimDuration;
-use sim_kit::builder::PlanBuilder;
+use sim_model::kit::builder::PlanBuilder;
 use sim_model::plan::{
     Action, ClientProtocol, Fault, KvOp, Op, Plan, PlannedCondition, PlannedOp, PlannedTtl,
     PlannedTxn, Selector, Verb,

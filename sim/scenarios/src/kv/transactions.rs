@@ -3,9 +3,9 @@
 use super::targeted::{cluster, drop_next_reply};
 use super::{ServiceFaultSteps, get, put};
 use labrpc::sim::SimDuration;
-use sim_kit::builder::PlanBuilder;
-use sim_kit::dsl::{SETTLE, ScriptSteps, s};
-use sim_kit::{Requirement, Scenario};
+use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::dsl::{SETTLE, ScriptSteps, s};
+use sim_model::kit::{Requirement, Scenario};
 use sim_model::plan::{
     Action, ClientProtocol, KvOp, Plan, PlannedCondition, PlannedOp, PlannedTtl, PlannedTxn,
     Selector, Verb,

@@ -10,7 +10,7 @@ use super::{
     it,
 };
 use labrpc::sim::{DurationRange, SimDuration};
-use sim_kit::builder::PlanBuilder;
+use sim_model::kit::builder::PlanBuilder;
 use sim_model::plan::{Action, KvOp, Plan, TriggerEvent};
 
 pub const NEMESIS: Nemesis = Nemesis {

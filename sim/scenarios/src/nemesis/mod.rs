@@ -23,7 +23,7 @@ mod snapshot_chunks;
 mod topologies;
 
 use labrpc::sim::{DurationRange, SimDuration};
-use sim_kit::builder::PlanBuilder;
+use sim_model::kit::builder::PlanBuilder;
 use sim_model::plan::{Action, Fault, Plan, RuleAction, Selector, Trigger, TriggerEvent};
 use sim_model::system::MessageClass;
 

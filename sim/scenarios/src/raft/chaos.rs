@@ -2,9 +2,9 @@
 
 use labrpc::NodeId;
 use labrpc::sim::SimDuration;
-use sim_kit::builder::PlanBuilder;
-use sim_kit::dsl::ScriptSteps;
-use sim_kit::{Requirement, Scenario, faults};
+use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::dsl::ScriptSteps;
+use sim_model::kit::{Requirement, Scenario, faults};
 use sim_model::plan::{Plan, Selector};
 
 pub const SCENARIOS: &[Scenario] = &[

@@ -1,8 +1,8 @@
 //! Part 2A of the course: elections.
 
 use labrpc::sim::SimDuration;
-use sim_kit::Scenario;
-use sim_kit::builder::{ELECTION_TIMEOUT, PlanBuilder};
+use sim_model::kit::Scenario;
+use sim_model::kit::builder::{ELECTION_TIMEOUT, PlanBuilder};
 use sim_model::plan::{Plan, Selector, Step};
 
 pub const SCENARIOS: &[Scenario] = &[

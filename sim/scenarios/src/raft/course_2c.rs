@@ -1,8 +1,8 @@
 //! Part 2C of the course: persistence and unreliable networks.
 
 use labrpc::sim::{DurationRange, LatencyTail, NetConditions, SimDuration};
-use sim_kit::Scenario;
-use sim_kit::builder::{ELECTION_TIMEOUT, PlanBuilder, unreliable_network};
+use sim_model::kit::Scenario;
+use sim_model::kit::builder::{ELECTION_TIMEOUT, PlanBuilder, unreliable_network};
 use sim_model::plan::{Action, Client, Op, Plan, RuleAction, Selector, Step};
 use sim_model::system::MessageClass;
 

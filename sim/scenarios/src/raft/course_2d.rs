@@ -1,7 +1,7 @@
 //! Part 2D of the course: log compaction.
 
-use sim_kit::builder::{PlanBuilder, unreliable_network};
-use sim_kit::{Requirement, Scenario};
+use sim_model::kit::builder::{PlanBuilder, unreliable_network};
+use sim_model::kit::{Requirement, Scenario};
 use sim_model::plan::{Plan, Selector};
 
 pub const SCENARIOS: &[Scenario] = &[

@@ -3,11 +3,11 @@
 //! applied earlier entries.
 
 use labrpc::sim::{CrashTiming, DiskConditions, DurationRange, Effect, LatencyTail, SimDuration};
-use sim_kit::bounds::{BoundSteps, steady_cluster};
-use sim_kit::builder::PlanBuilder;
-use sim_kit::dsl::{SETTLE, ScriptSteps, controlled_cluster, s};
-use sim_kit::faults::outages;
-use sim_kit::{Requirement, Scenario};
+use sim_model::kit::bounds::{BoundSteps, steady_cluster};
+use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::dsl::{SETTLE, ScriptSteps, controlled_cluster, s};
+use sim_model::kit::faults::outages;
+use sim_model::kit::{Requirement, Scenario};
 use sim_model::plan::{Action, Condition, Fault, FinalPhase, OnTimeout, Plan, Selector, Step};
 use sim_model::system::MessageClass;
 

@@ -1,10 +1,10 @@
-//! The efficiency scenarios of Raft. [`sim_kit::bounds`] explains their purpose.
+//! The efficiency scenarios of Raft. [`sim_model::kit::bounds`] explains their purpose.
 
 use labrpc::sim::{CrashTiming, DiskConditions, DurationRange, Effect, SimDuration};
-use sim_kit::Scenario;
-use sim_kit::bounds::{BoundSteps, Filter, steady_cluster};
-use sim_kit::builder::PlanBuilder;
-use sim_kit::dsl::{SETTLE, ScriptSteps, s, servers};
+use sim_model::kit::Scenario;
+use sim_model::kit::bounds::{BoundSteps, Filter, steady_cluster};
+use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::dsl::{SETTLE, ScriptSteps, s, servers};
 use sim_model::plan::{Action, Condition, Plan, RuleAction, Selector, Step};
 use sim_model::system::MessageClass::{Append, AppendReply, Install, InstallReply, VoteRequest};
 

@@ -2,9 +2,9 @@
 
 use super::chaos;
 use labrpc::sim::SimDuration;
-use sim_kit::builder::PlanBuilder;
-use sim_kit::dsl::{ScriptSteps, s};
-use sim_kit::{Requirement, Scenario};
+use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::dsl::{ScriptSteps, s};
+use sim_model::kit::{Requirement, Scenario};
 use sim_model::plan::{Action, Fault, Plan, Selector, Step};
 
 const REQUIREMENTS: &[Requirement] = &[Requirement::MembershipChanges];

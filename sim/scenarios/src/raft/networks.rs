@@ -3,11 +3,11 @@
 
 use labrpc::NodeId;
 use labrpc::sim::{DurationRange, LatencyTail, NetConditions, SimDuration};
-use sim_kit::builder::PlanBuilder;
-use sim_kit::dsl::ScriptSteps;
-use sim_kit::faults::outages;
-use sim_kit::waivers::{Expectation, WaivableSteps};
-use sim_kit::{Requirement, Scenario};
+use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::dsl::ScriptSteps;
+use sim_model::kit::faults::outages;
+use sim_model::kit::waivers::{Expectation, WaivableSteps};
+use sim_model::kit::{Requirement, Scenario};
 use sim_model::plan::{Action, Condition, FinalPhase, OnTimeout, Plan, RuleAction, Selector, Step};
 use sim_model::system::MessageClass;
 

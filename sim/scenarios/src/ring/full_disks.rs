@@ -3,10 +3,10 @@
 use super::load::DURATION;
 use labrpc::settings;
 use labrpc::sim::DiskConditions;
-use sim_kit::builder::PlanBuilder;
-use sim_kit::faults::in_sequence;
-use sim_model::internal::{Procedure, RingProcedure};
+use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::faults::in_sequence;
 use sim_model::plan::{Action, Plan, Selector};
+use sim_model::{Procedure, RingProcedure};
 
 /// The free space that a server keeps, in bytes.
 const MARGIN: u64 = 16 << 10;

@@ -4,10 +4,10 @@
 use labrpc::Rng;
 use labrpc::settings;
 use labrpc::sim::SimDuration;
-use sim_kit::builder::PlanBuilder;
-use sim_kit::faults::in_sequence;
-use sim_kit::small_limits::{size_between, vary_engine};
-use sim_model::internal::RunSpec;
+use sim_model::RunSpec;
+use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::faults::in_sequence;
+use sim_model::kit::small_limits::{size_between, vary_engine};
 use sim_model::plan::{Action, KvOp, Plan, Selector};
 
 /// The records of a disk engine begin after its two headers.

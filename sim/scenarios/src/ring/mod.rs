@@ -8,7 +8,7 @@ mod operator_stories;
 pub(crate) mod story;
 mod targeted;
 
-use sim_kit::Suite;
+use sim_model::kit::Suite;
 use sim_model::system::ring::{RingSystem, RingUnderTest};
 use std::sync::Arc;
 

@@ -7,13 +7,13 @@ use super::operator_stories::STORIES;
 use super::story::ring_plan;
 use labrpc::sim::SimDuration;
 use labrpc::{NodeId, Rng, settings};
-use sim_kit::builder::PlanBuilder;
-use sim_kit::dsl::idle_client;
-use sim_kit::small_limits::{self, size_between};
-use sim_kit::{Scenario, faults};
-use sim_model::internal::{MoveFailure, Operator, OperatorCommand, Procedure, RingProcedure};
+use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::dsl::idle_client;
+use sim_model::kit::small_limits::{self, size_between};
+use sim_model::kit::{Scenario, faults};
 use sim_model::plan::{Action, Client, KvOp, Op, Plan, Selector};
 use sim_model::system::ring::{RANGES, RingKnobs, RingQuorums};
+use sim_model::{MoveFailure, Operator, OperatorCommand, Procedure, RingProcedure};
 
 /// For a ring that has the procedures. A `Plan` cannot hold these runs.
 pub const SCENARIOS: &[Scenario] = &[Scenario::swarm(

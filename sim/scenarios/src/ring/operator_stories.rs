@@ -4,12 +4,12 @@ use super::load::{DURATION, partition, stale_replicas};
 use super::operations::OperatorStage;
 use labrpc::sim::{DurationRange, SimDuration};
 use labrpc::{NodeId, settings};
-use sim_kit::faults::{add_family, in_sequence};
-use sim_model::internal::RingProcedure::{Backup, Join, Leave, Remove, Replace, Restore, Spread};
-use sim_model::internal::{MoveFailure, OperatorCommand, Procedure, RingProcedure};
+use sim_model::RingProcedure::{Backup, Join, Leave, Remove, Replace, Restore, Spread};
+use sim_model::kit::faults::{add_family, in_sequence};
 use sim_model::plan::{Action, Client, KvOp, Op, RuleAction, Selector};
 use sim_model::system::MessageClass::{self, AntiEntropy, Handoff, ReadRepair, Replicate};
 use sim_model::system::ring::RingQuorums;
+use sim_model::{MoveFailure, OperatorCommand, Procedure, RingProcedure};
 
 type TellStory = fn(&mut OperatorStage<'_>);
 

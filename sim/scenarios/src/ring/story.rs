@@ -6,8 +6,8 @@
 
 use labrpc::NodeId;
 use labrpc::sim::SimDuration;
-use sim_kit::builder::PlanBuilder;
-use sim_kit::dsl::{ScriptSteps, idle_client};
+use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::dsl::{ScriptSteps, idle_client};
 use sim_model::plan::{Action, Knobs, KvOp, Plan, RuleAction, Selector};
 use sim_model::system::MessageClass;
 use sim_model::system::ring::{RingKnobs, RingQuorums};

@@ -2,8 +2,8 @@
 
 use super::story::{ALL, SLOPPY, Story};
 use labrpc::sim::{DiskConditions, DurationRange};
-use sim_kit::builder::PlanBuilder;
-use sim_kit::{Origin, Requirement, Scenario};
+use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::{Origin, Requirement, Scenario};
 use sim_model::plan::{Action, KvOp, Plan, RuleAction, Selector};
 use sim_model::system::MessageClass::{
     AntiEntropy, ClientRequest, Collection, Handoff, ReadRepair, Replicate,

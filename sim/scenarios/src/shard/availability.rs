@@ -5,9 +5,9 @@ use super::{AdministratorSteps, join, leave, move_shard};
 use crate::kv::availability::EvictionSteps;
 use crate::kv::load::{Load, Mix};
 use labrpc::sim::SimDuration;
-use sim_kit::Scenario;
-use sim_kit::builder::{ELECTION_TIMEOUT, PlanBuilder};
-use sim_kit::dsl::{ScriptSteps, idle_client};
+use sim_model::kit::Scenario;
+use sim_model::kit::builder::{ELECTION_TIMEOUT, PlanBuilder};
+use sim_model::kit::dsl::{ScriptSteps, idle_client};
 use sim_model::plan::{KvOp, Plan, Selector};
 
 pub const SCENARIOS: &[Scenario] = &[

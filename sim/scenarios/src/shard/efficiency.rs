@@ -1,4 +1,4 @@
-//! The efficiency scenarios of a sharded store. [`sim_kit::bounds`] explains their purpose.
+//! The efficiency scenarios of a sharded store. [`sim_model::kit::bounds`] explains their purpose.
 //!
 //! The leader of a group asks the controller for the next configuration every 100 ms. These
 //! requests count as those of a client.
@@ -6,10 +6,10 @@
 use super::two_groups::{AssignSteps, G2, G3, READER, WRITER, get_in, put_in, two_groups};
 use super::{AdministratorSteps, join, leave};
 use labrpc::sim::SimDuration;
-use sim_kit::Scenario;
-use sim_kit::bounds::{BoundSteps, Filter};
-use sim_kit::builder::PlanBuilder;
-use sim_kit::dsl::{ScriptSteps, s, servers};
+use sim_model::kit::Scenario;
+use sim_model::kit::bounds::{BoundSteps, Filter};
+use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::dsl::{ScriptSteps, s, servers};
 use sim_model::plan::{Action, Condition, KvOp, Plan, RuleAction, Selector};
 use sim_model::system::MessageClass::{ClientReply, ClientRequest, ServiceReply, ServiceRequest};
 

@@ -4,10 +4,10 @@
 use super::two_groups::{READER, WRITER, get_in, key_of, put_in, two_groups};
 use super::{AdministratorSteps, join, move_shard, query};
 use crate::kv::limits::probe_sizes;
-use sim_kit::bounds::{BoundSteps, Filter};
-use sim_kit::builder::PlanBuilder;
-use sim_kit::dsl::{ScriptSteps, idle_client};
-use sim_kit::{Requirement, Scenario};
+use sim_model::kit::bounds::{BoundSteps, Filter};
+use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::dsl::{ScriptSteps, idle_client};
+use sim_model::kit::{Requirement, Scenario};
 use sim_model::plan::{KvOp, Plan, PlannedOp, PlannedTtl, Selector};
 use sim_model::system::MessageClass;
 

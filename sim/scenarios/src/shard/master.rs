@@ -3,9 +3,9 @@
 use super::{AdministratorSteps, QUERY_LATEST, join, leave, move_shard, query};
 use crate::raft::chaos::chaos;
 use labrpc::sim::SimDuration;
-use sim_kit::Scenario;
-use sim_kit::builder::{ELECTION_TIMEOUT, PlanBuilder, unreliable_network};
-use sim_kit::dsl::idle_client;
+use sim_model::kit::Scenario;
+use sim_model::kit::builder::{ELECTION_TIMEOUT, PlanBuilder, unreliable_network};
+use sim_model::kit::dsl::idle_client;
 use sim_model::plan::{Action, Client, KvOp, Op, Plan, Selector, Step};
 
 pub const SCENARIOS: &[Scenario] = &[

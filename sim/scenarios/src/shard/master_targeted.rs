@@ -3,9 +3,9 @@
 
 use super::{AdministratorSteps, QUERY_LATEST, join, leave, move_shard, query};
 use labrpc::sim::SimDuration;
-use sim_kit::Scenario;
-use sim_kit::builder::PlanBuilder;
-use sim_kit::dsl::{ScriptSteps, controlled_cluster, idle_client, s, servers};
+use sim_model::kit::Scenario;
+use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::dsl::{ScriptSteps, controlled_cluster, idle_client, s, servers};
 use sim_model::plan::{Plan, Selector};
 
 pub const SCENARIOS: &[Scenario] = &[

@@ -5,10 +5,10 @@ use super::store::{FIRST_GROUP, G2, G3, KEYS, Storm, sharded_cluster};
 use super::two_groups::AssignSteps;
 use super::{AdministratorSteps, QUERY_LATEST, join, move_shard, two_groups};
 use labrpc::sim::{CrashTiming, DurationRange, Effect, SimDuration};
-use sim_kit::bounds::BoundSteps;
-use sim_kit::builder::{ELECTION_TIMEOUT, PlanBuilder};
-use sim_kit::dsl::idle_client;
-use sim_kit::{Requirement, Scenario};
+use sim_model::kit::bounds::BoundSteps;
+use sim_model::kit::builder::{ELECTION_TIMEOUT, PlanBuilder};
+use sim_model::kit::dsl::idle_client;
+use sim_model::kit::{Requirement, Scenario};
 use sim_model::plan::{Action, Engines, KvOp, Plan, RuleAction, Selector};
 use sim_model::system::MessageClass;
 

@@ -5,15 +5,15 @@ use crate::kv::load::{Load, Mix};
 use crate::raft::membership::enable_requirements;
 use labrpc::sim::{CrashTiming, DurationRange, Effect, SimDuration};
 use labrpc::{NodeId, Rng, settings};
-use sim_kit::builder::PlanBuilder;
-use sim_kit::dsl::{idle_client, s};
-use sim_kit::small_limits::size_between;
-use sim_kit::{Scenario, faults};
-use sim_model::internal::{ClusterProcedure, Operator, OperatorCommand, Procedure};
+use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::dsl::{idle_client, s};
+use sim_model::kit::small_limits::size_between;
+use sim_model::kit::{Scenario, faults};
 use sim_model::plan::{
     Action, Client, Engines, Fault, KvOp, MessageClass, Op, Plan, RuleAction, Selector, Trigger,
     TriggerEvent,
 };
+use sim_model::{ClusterProcedure, Operator, OperatorCommand, Procedure};
 
 /// For a store that has the procedures. A `Plan` cannot hold these runs.
 pub const SCENARIOS: &[Scenario] = &[Scenario::swarm(

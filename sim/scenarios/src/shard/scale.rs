@@ -7,9 +7,9 @@
 use super::store::{FIRST_GROUP, G2, G3, Storm};
 use super::{AdministratorSteps, QUERY_LATEST, join, move_shard};
 use labrpc::sim::{DiskConditions, DurationRange, NetConditions, RunLimits, SimDuration};
-use sim_kit::Scenario;
-use sim_kit::builder::PlanBuilder;
-use sim_kit::dsl::idle_client;
+use sim_model::kit::Scenario;
+use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::dsl::idle_client;
 use sim_model::plan::{Action, Client, Fault, Knobs, KvOp, Op, Plan, Selector};
 use sim_model::system::MessageClass;
 

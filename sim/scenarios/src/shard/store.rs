@@ -5,9 +5,9 @@
 use super::{AdministratorSteps, QUERY_LATEST, join, leave, move_shard};
 use crate::kv::load::{Load, Mix};
 use labrpc::sim::{DurationRange, LatencyTail, SimDuration};
-use sim_kit::Scenario;
-use sim_kit::builder::{ELECTION_TIMEOUT, PlanBuilder, unreliable_network};
-use sim_kit::dsl::idle_client;
+use sim_model::kit::Scenario;
+use sim_model::kit::builder::{ELECTION_TIMEOUT, PlanBuilder, unreliable_network};
+use sim_model::kit::dsl::idle_client;
 use sim_model::plan::{Action, Condition, Knobs, KvOp, OnTimeout, Plan, Selector, Step};
 
 pub const SCENARIOS: &[Scenario] = &[

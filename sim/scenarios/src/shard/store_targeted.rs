@@ -7,9 +7,9 @@ use super::store::{G2, G3, KEYS};
 use super::{AdministratorSteps, QUERY_LATEST, join, leave, move_shard};
 use crate::kv::load::{Load, Mix};
 use labrpc::sim::{DurationRange, SimDuration};
-use sim_kit::builder::{ELECTION_TIMEOUT, PlanBuilder};
-use sim_kit::dsl::idle_client;
-use sim_kit::{Requirement, Scenario};
+use sim_model::kit::builder::{ELECTION_TIMEOUT, PlanBuilder};
+use sim_model::kit::dsl::idle_client;
+use sim_model::kit::{Requirement, Scenario};
 use sim_model::plan::{
     Action, Client, KvOp, Plan, PlannedOp, PlannedTtl, RuleAction, Selector, Trigger, TriggerEvent,
 };

@@ -3,9 +3,9 @@
 pub(crate) use super::store::{G2, G3};
 
 use super::{AdministratorSteps, join, move_shard};
-use sim_kit::bounds::{BoundSteps, LATENCY};
-use sim_kit::builder::PlanBuilder;
-use sim_kit::dsl::idle_client;
+use sim_model::kit::bounds::{BoundSteps, LATENCY};
+use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::dsl::idle_client;
 use sim_model::plan::{KvOp, Plan, Selector};
 
 const SHARDS: u32 = 4;

@@ -6,7 +6,7 @@
 
 use labrpc::Rng;
 use labrpc::sim::{DurationRange, SimDuration};
-use sim_kit::builder::PlanBuilder;
+use sim_model::kit::builder::PlanBuilder;
 use sim_model::plan::{Action, Plan, RuleAction, Selector, Step};
 
 pub(super) fn draw(builder: &mut PlanBuilder) -> Plan {

@@ -9,11 +9,11 @@ use crate::{replicas, shard};
 use labrpc::Rng;
 use labrpc::settings::{self, Setting};
 use labrpc::sim::SimDuration;
-use sim_kit::Scenario;
-use sim_kit::builder::{FocusChoice, PlanBuilder};
-use sim_kit::small_limits::{self, size_between};
-use sim_model::internal::{ClusterProcedure, Operator, OperatorCommand, Procedure};
+use sim_model::kit::Scenario;
+use sim_model::kit::builder::{FocusChoice, PlanBuilder};
+use sim_model::kit::small_limits::{self, size_between};
 use sim_model::plan::{Engines, Plan};
+use sim_model::{ClusterProcedure, Operator, OperatorCommand, Procedure};
 
 const ABOUT: &str =
     "A plan of another swarm also gets rare decisions, small limits, full disks or operators.";

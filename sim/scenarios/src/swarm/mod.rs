@@ -24,11 +24,11 @@ use crate::nemesis::{self, AppliesTo, Nemesis};
 use crate::raft::membership;
 use labrpc::settings;
 use labrpc::sim::{DiskConditions, DurationRange, NetConditions, SimDuration};
-use sim_kit::Requirement;
-use sim_kit::builder::{FocusChoice, PlanBuilder};
-use sim_kit::dsl::idle_client;
-use sim_kit::internal::{FaultKind, FaultProfile, SystemShape};
-use sim_kit::{Origin, Scenario, Suite, faults, small_limits};
+use sim_model::kit::Requirement;
+use sim_model::kit::builder::{FocusChoice, PlanBuilder};
+use sim_model::kit::dsl::idle_client;
+use sim_model::kit::{FaultKind, FaultProfile, SystemShape};
+use sim_model::kit::{Origin, Scenario, Suite, faults, small_limits};
 use sim_model::plan::{Action, Engines, Fault, Knobs, KvOp, Op, Plan, ReadMode, Selector};
 use std::time::Duration;
 

@@ -7,7 +7,7 @@
 use crate::raft::membership::enable_requirements;
 use labrpc::Rng;
 use labrpc::sim::SimDuration;
-use sim_kit::builder::PlanBuilder;
+use sim_model::kit::builder::PlanBuilder;
 use sim_model::plan::{Action, Fault, Plan, Selector};
 
 /// The file that names the owner of a disk. It is sealed, so a server refuses to start if one of

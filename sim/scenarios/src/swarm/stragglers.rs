@@ -7,8 +7,8 @@
 use crate::raft::membership::enable_requirements;
 use labrpc::Rng;
 use labrpc::sim::{DurationRange, SimDuration};
-use sim_kit::builder::PlanBuilder;
-use sim_kit::small_limits::size_between;
+use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::small_limits::size_between;
 use sim_model::plan::{Action, Client, Condition, OnTimeout, Op, Plan, RuleAction, Selector, Step};
 
 fn old() -> Selector {

@@ -8,8 +8,8 @@ use crate::nemesis::{NemesisSteps, crash, it, other};
 use crate::raft::membership::enable_requirements;
 use labrpc::Rng;
 use labrpc::sim::{DurationRange, SimDuration};
-use sim_kit::builder::PlanBuilder;
-use sim_kit::faults;
+use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::faults;
 use sim_model::plan::{Action, MessageClass, Plan, Selector, Trigger, TriggerEvent};
 
 pub(super) fn draw(builder: &mut PlanBuilder) -> Plan {
@@ -76,7 +76,7 @@ fn add_transition(rng: &mut Rng, plan: &mut Plan, from: u64) -> u64 {
         plan.at(ms(from + 50), Action::Reconfigure { voters: voters(rng) });
     }
     let begin = from + rng.below(300);
-    let end = begin + sim_kit::small_limits::size_between(rng, 200, 3_200);
+    let end = begin + sim_model::kit::small_limits::size_between(rng, 200, 3_200);
     let mut actions = Vec::new();
     for nth in 0..rng.in_range(1..=2) {
         let victims =

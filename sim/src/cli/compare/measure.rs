@@ -4,7 +4,7 @@ use crate::history::{Call, History, Operation, Outcome, Reply};
 use crate::levels::{ConsistencyLevel, LevelVerdict, check_levels};
 use crate::lin::Limits;
 use crate::scenario::comparison::{OUTAGE_START, STALENESS_DELAY};
-use sim_check::internal::check_store;
+use sim_check::check_store;
 use std::ops::Range;
 
 /// The results of one store under one fault.

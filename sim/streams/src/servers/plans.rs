@@ -6,9 +6,9 @@ use labrpc::Rng;
 use labrpc::settings::{CONNECTION_RESETS, LINUX_TCP, NAME_FAILURES};
 use labrpc::sim::{DurationRange, RunLimits, SimDuration};
 use serde::Deserialize;
-use sim_kit::Scenario;
-use sim_kit::builder::PlanBuilder;
-use sim_kit::internal::{FaultKind, FaultProfile, SystemShape};
+use sim_model::kit::Scenario;
+use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::{FaultKind, FaultProfile, SystemShape};
 use sim_model::plan::{Action, Client, KvOp, Op, Plan, Selector, Step};
 
 pub const NO_FAULTS: &str = "no-faults";

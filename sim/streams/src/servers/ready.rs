@@ -6,7 +6,7 @@ use super::operation::{MethodCall, MethodOutcome};
 use super::workload::host_name;
 use labrpc::{Time, lock};
 use serde::Deserialize;
-use sim_check::internal::{KafkaLog, SetElements};
+use sim_check::{KafkaLog, SetElements};
 use sim_model::checks::CheckInfo;
 use std::collections::BTreeMap;
 use std::time::Duration;

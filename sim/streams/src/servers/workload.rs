@@ -3,7 +3,7 @@
 use super::ready::ReadyWorkload;
 use labrpc::NodeId;
 use labrpc::sim::SimDuration;
-use sim_kit::internal::FaultKind;
+use sim_model::kit::FaultKind;
 use std::collections::BTreeMap;
 
 pub fn host_name(server: NodeId) -> String {

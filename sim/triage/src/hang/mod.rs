@@ -10,11 +10,11 @@ mod watch;
 pub use stuck_run::StuckRun;
 pub use watch::{HangCause, HangLimits};
 
-use sim_model::internal::RunSpec;
+use sim_model::RunSpec;
 use sim_model::plan::Plan;
 use sim_model::system::SystemUnderTest;
-use sim_runner::internal::{record_here_until, run_spec_here};
 use sim_runner::{Record, RunFork, RunReport, events_of_stopped_run};
+use sim_runner::{record_here_until, run_spec_here};
 use std::sync::Arc;
 use std::time::Duration;
 use watch::{StoppedThread, watch};

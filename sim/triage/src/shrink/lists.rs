@@ -1,7 +1,7 @@
 //! The lists in a plan from which shrinking removes elements.
 
 use super::fairness::FairnessGuard;
-use sim_model::internal::PlannedCall;
+use sim_model::PlannedCall;
 use sim_model::plan::{Action, Condition, KvOp, Op, Plan, PlannedTxn, Step, Trigger};
 use std::ops::Range;
 

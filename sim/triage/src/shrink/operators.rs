@@ -2,7 +2,7 @@
 
 use super::search::SpecEdit;
 use labrpc::sim::SimDuration;
-use sim_model::internal::{OperatorCommand, RunSpec};
+use sim_model::{OperatorCommand, RunSpec};
 use std::ops::Range;
 
 pub(super) fn commands(spec: &RunSpec) -> impl Iterator<Item = &OperatorCommand> {

@@ -9,7 +9,7 @@ use labrpc::sim::{DiskConditions, NetConditions};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use sim_model::internal::RunSpec;
+use sim_model::RunSpec;
 use sim_model::plan::{Knobs, SETTINGS};
 
 /// Edits that reset all knobs, then individual ones.

@@ -6,7 +6,7 @@ use super::lists::List;
 use super::repair::repaired;
 use super::{groups, operators, reset, times};
 use labrpc::sim::SimDuration;
-use sim_model::internal::RunSpec;
+use sim_model::RunSpec;
 use sim_model::plan::Plan;
 use std::sync::Arc;
 

@@ -4,8 +4,8 @@ use super::probes::Instrumented;
 use super::{GoBuild, PROBE_PACKAGE, ProbeSetup, ProbedModule, succeeded};
 use crate::guest::GuestProbes;
 use serde::{Deserialize, Serialize};
-use sim_model::internal::{LockPlace, UserProgram};
 use sim_model::system::ServiceObserver;
+use sim_model::{LockPlace, UserProgram};
 use std::path::{Path, PathBuf};
 
 /// The package of the probes seems to lie here, below the main package.

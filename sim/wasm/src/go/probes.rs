@@ -6,7 +6,7 @@
 use super::{GoBuild, runtime, succeeded};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use sim_model::internal::LockPlace;
+use sim_model::LockPlace;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::Command;

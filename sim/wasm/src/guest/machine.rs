@@ -7,7 +7,7 @@ use super::memory::{Errno, GuestMemory, WasiResult};
 use super::sockets::Pollable;
 use super::{DiskSharing, FileMetadata, GuestHost, OutputReader, ProcessControl};
 use labrpc::{NodeId, Time};
-use sim_streams::internal::{Ipv4Addr, SocketAddrV4, StreamHost};
+use sim_streams::{Ipv4Addr, SocketAddrV4, StreamHost};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;

@@ -2,7 +2,7 @@
 //! No call on them blocks.
 
 use super::memory::{Errno, WasiResult};
-use sim_streams::internal::{
+use sim_streams::{
     ByteStream, DatagramSocket, SocketAddrV4, StreamError, StreamHost, StreamListener,
 };
 use std::collections::BTreeMap;

@@ -4,8 +4,8 @@ use labrpc::sim::{
     DiskConditions, EventTime, Observed, Observer, Setup, SimCommand, SimDuration, SimHandle, View,
 };
 use labrpc::{Env, NodeId, Tuning, lock};
-use sim_streams::internal::{FaultChances, StreamNetwork};
-use sim_wasm::internal::{FileMetadata, GuestMachine, OutputReader};
+use sim_streams::{FaultChances, StreamNetwork};
+use sim_wasm::{FileMetadata, GuestMachine, OutputReader};
 use sim_wasm::{GuestInput, GuestModule, GuestSetup};
 use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;

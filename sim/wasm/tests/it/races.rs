@@ -2,10 +2,10 @@
 
 use labrpc::sim::{NoObserver, Setup, SimCommand, SimHandle};
 use labrpc::{Env, NodeId, lock};
-use sim_model::internal::{CodeAct, CodeObserver, CodeRemark, LockPlace};
 use sim_model::system::ServiceObserver;
-use sim_wasm::internal::{GuestProbes, PROBE_PACKAGE, ProbeSetup};
+use sim_model::{CodeAct, CodeObserver, CodeRemark, LockPlace};
 use sim_wasm::{GoBuild, GuestModule, GuestSetup};
+use sim_wasm::{GuestProbes, PROBE_PACKAGE, ProbeSetup};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

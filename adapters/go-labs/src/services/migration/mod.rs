@@ -22,8 +22,8 @@ use sim::plan::Plan;
 use sim::system::black_box::{BlackBoxClient, BlackBoxRun, LeaderProbe};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
-use tester::internal::{FIRST_GROUP, KeyClient, KeyStore, ServerRole, Services, StoredSizes};
 use tester::workload::{KeyOp, ops_of, parse};
+use tester::{FIRST_GROUP, KeyClient, KeyStore, ServerRole, Services, StoredSizes};
 
 pub(super) const CHECKS: &[&CheckInfo] = &[CONFIG_SEQUENCE, CONFIG_BALANCE];
 

@@ -8,8 +8,8 @@ use sim::plan::{Op, Step};
 use sim::prelude::*;
 use sim::scenario::dsl::idle_client;
 use sim::scenario::unreliable_network;
-use tester::internal::{FaultSeries, StoredSizes, millis_in};
 use tester::workload::{KeyOp, black_box_plan, client_with, custom};
+use tester::{FaultSeries, StoredSizes, millis_in};
 
 pub(in crate::services) fn of_part(part: &str) -> Vec<&'static Scenario> {
     let all = match part {

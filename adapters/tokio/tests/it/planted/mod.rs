@@ -1,5 +1,5 @@
 //! A store that survives every kind of fault, and a planted bug for each fault to expose.
-//! `sim/go-servers/planted` has the same store in Go, and its `main.go` explains the design.
+//! `sim/go/planted` has the same store in Go, and its `main.go` explains the design.
 //!
 //! `SHARDLAB_SEEDS=1000` runs the correct store with that many seeds.
 

@@ -8,7 +8,7 @@
 //! * Any part of a time to live may be left, so a comparison with it may go either way.
 
 use super::values::{ValueId, ValueTable};
-use history::internal::{MAX_BATCH_BYTES, MAX_TTL_MILLIS, MAX_VALUE, add_decimals};
+use history::{MAX_BATCH_BYTES, MAX_TTL_MILLIS, MAX_VALUE, add_decimals};
 use kvapi::{OpStatus, Ttl};
 
 /// If an operation has more results than this, the model leaves out the others.

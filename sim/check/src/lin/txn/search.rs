@@ -26,7 +26,7 @@ use super::goals::{KeyGoal, goals};
 use super::model::{KeyStep, KeyTest, ModelKey, StepEffect, TxnModel, TxnSteps};
 use crate::SearchWatch;
 use crate::lin::{NEVER, Timed};
-use history::internal::{MAX_BATCH_BYTES, MAX_VALUE};
+use history::{MAX_BATCH_BYTES, MAX_VALUE};
 use kvapi::Ttl;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;

@@ -4,9 +4,9 @@ use super::model::{KeyStep, KeyTest, Sighting, StepEffect, TxnModel, TxnSteps};
 use super::values::{ValueId, ValueTable};
 use crate::lin::{KeyAccess, PartitionOp, Timed};
 use bytes::Bytes;
-use history::internal::{ClearedStore, HistoryView, cleared_store};
 use history::{Call, Expect, Reply, ReportedKey, Value};
-use kvapi::internal::{Action, KeyOp, Transaction};
+use history::{ClearedStore, HistoryView, cleared_store};
+use kvapi::{Action, KeyOp, Transaction};
 use kvapi::{KeyGuard, OpResult, OpStatus, Precondition, Requirement, Ttl, TxnReply};
 use std::collections::BTreeSet;
 

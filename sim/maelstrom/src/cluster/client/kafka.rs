@@ -4,7 +4,7 @@ use super::WorkloadClient;
 use super::final_phase::RECOVERY;
 use labrpc::lock;
 use serde_json::json;
-use sim::internal::KafkaLog;
+use sim::KafkaLog;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

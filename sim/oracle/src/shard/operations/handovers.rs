@@ -1,7 +1,7 @@
 //! Whether the shards had moved when a command said so.
 
 use labrpc::{Event, ShardChange};
-use sim_model::internal::ClusterProcedure;
+use sim_model::ClusterProcedure;
 use std::collections::BTreeMap;
 
 /// For each shard, the latest configuration in which it has reached a new owner.

@@ -8,11 +8,11 @@ mod writes;
 
 use copies::{Copies, Freshness};
 use handovers::Handovers;
-use history::internal::KvCall;
+use history::KvCall;
 use labrpc::sim::NodeSet;
 use labrpc::{Event, Index, NodeId, Time};
-use sim_model::internal::{ClusterListing, ClusterProcedure, ClusterResult, ClusterStep};
 use sim_model::plan::Plan;
+use sim_model::{ClusterListing, ClusterProcedure, ClusterResult, ClusterStep};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;

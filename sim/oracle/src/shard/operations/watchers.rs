@@ -3,7 +3,7 @@
 use super::writes::{ClientWrites, quoted};
 use bytes::Bytes;
 use labrpc::Time;
-use sim_model::internal::{WATCH_BOUND, WatcherStep};
+use sim_model::{WATCH_BOUND, WatcherStep};
 use std::collections::BTreeMap;
 
 pub(super) struct WatcherRecord {

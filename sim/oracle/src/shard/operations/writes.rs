@@ -2,7 +2,7 @@
 //! deletes.
 
 use bytes::Bytes;
-use history::internal::{ClearedStore, KvCall, cleared_store, escaped};
+use history::{ClearedStore, KvCall, cleared_store, escaped};
 use labrpc::Time;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -7,7 +7,7 @@ use history::{Call, Reply};
 use labrpc::settings::DISK_FAULTS_EXCUSE_EXITS;
 use labrpc::sim::{SimCommand, SimDuration, SimHandle};
 use labrpc::{Env, NodeId, Time};
-use sim_model::internal::CodeObserver;
+use sim_model::CodeObserver;
 use sim_model::system::black_box::Referee;
 use sim_model::system::kv::{CallError, ClerkReply};
 use sim_model::system::{LogStep, RunChecker};

@@ -6,7 +6,7 @@ use crate::execution::OperatorNode;
 use crate::monitor::Monitored;
 use crate::reports::{OperatorReport, OperatorStep};
 use labrpc::sim::SimCommand;
-use sim_model::internal::{ClusterCall, OperatorCommand, Procedure, ProcedureFailure};
+use sim_model::{ClusterCall, OperatorCommand, Procedure, ProcedureFailure};
 use std::sync::Arc;
 
 impl RaftRun {

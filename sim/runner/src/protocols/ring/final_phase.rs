@@ -12,7 +12,7 @@ use crate::monitor::{Monitored, ProtocolMonitor};
 use futures::future::BoxFuture;
 use labrpc::sim::SimCommand;
 use labrpc::{Env, NodeId, settings};
-use sim_model::internal::escaped;
+use sim_model::escaped;
 use sim_model::plan::KvOp;
 use sim_oracle::ring::{RingStates, find_divergence, find_misplaced_key};
 use std::sync::Arc;

@@ -17,12 +17,10 @@ use futures::future::{BoxFuture, LocalBoxFuture};
 use labrpc::sim::{SimCommand, SimHandle};
 use labrpc::{Env, NodeId};
 use monitor::RingMonitor;
-use sim_model::internal::{
-    OperatorCommand, ProcedureFailure, RingInspector, RingListing, RingSpaceProbe,
-};
 use sim_model::plan::Client;
 use sim_model::system::ring::{RingProbe, RingSetup, RingSystem};
-use sim_oracle::internal::RingFact;
+use sim_model::{OperatorCommand, ProcedureFailure, RingInspector, RingListing, RingSpaceProbe};
+use sim_oracle::RingFact;
 use std::collections::BTreeSet;
 use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, Mutex};

@@ -3,15 +3,15 @@
 use crate::monitor::{ProtocolMonitor, ProtocolSummary, RunLedger};
 use crate::recording::{Insight, StateSample};
 use crate::reports::{OperatorReport, OperatorStep};
+use history::KvCall;
 use history::Reply;
-use history::internal::KvCall;
 use labrpc::settings;
 use labrpc::sim::{EventTime, Observed, Packet, SimCommand, View};
 use labrpc::{Direction, Event, NodeId};
 use sim_model::system::kv::{CallError, ClerkReply};
 use sim_model::system::ring::{RingProbe, RingSystem, WriteOutcome};
-use sim_oracle::internal::{LossKind, RingFact, waiver_scopes};
 use sim_oracle::ring::{RingClientStep, RingOracle, is_lww};
+use sim_oracle::{LossKind, RingFact, waiver_scopes};
 use sim_oracle::{MarkSet, runner_violation};
 use std::collections::BTreeMap;
 use std::mem::take;

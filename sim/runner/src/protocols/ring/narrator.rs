@@ -3,7 +3,7 @@
 use crate::recording::Narrator;
 use history::{Call, History};
 use sim_model::system::SystemUnderTest;
-use sim_oracle::internal::OPERATION_CHECKS;
+use sim_oracle::OPERATION_CHECKS;
 use sim_oracle::ring::RING_CHECKS;
 use timeline::text::TraceLevel;
 

@@ -3,8 +3,8 @@
 use super::RingRun;
 use crate::execution::OperatorNode;
 use labrpc::{NodeId, lock};
-use sim_model::internal::{OperatorCommand, Procedure, ProcedureFailure, RingCall, RingResult};
-use sim_oracle::internal::{RingFact, RingSnapshots};
+use sim_model::{OperatorCommand, Procedure, ProcedureFailure, RingCall, RingResult};
+use sim_oracle::{RingFact, RingSnapshots};
 use std::sync::Arc;
 
 impl RingRun {

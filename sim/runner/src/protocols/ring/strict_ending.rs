@@ -5,9 +5,9 @@ use super::RingRun;
 use crate::execution::{LastingFault, PlanRunner, Probe, Stop};
 use crate::monitor::Monitored;
 use labrpc::{NodeId, lock};
-use sim_model::internal::{Procedure, RingProcedure};
 use sim_model::plan::KvOp;
 use sim_model::system::ring::RingQuorums;
+use sim_model::{Procedure, RingProcedure};
 use std::sync::Arc;
 
 /// The key of all probes.

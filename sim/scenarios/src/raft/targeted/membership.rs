@@ -1,9 +1,9 @@
 //! Targeted scenarios for bugs in membership changes.
 
 use labrpc::sim::SimDuration;
-use sim_kit::builder::PlanBuilder;
-use sim_kit::dsl::{SETTLE, ScriptSteps, controlled_cluster, s, servers};
-use sim_kit::{Requirement, Scenario};
+use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::dsl::{SETTLE, ScriptSteps, controlled_cluster, s, servers};
+use sim_model::kit::{Requirement, Scenario};
 use sim_model::plan::{Action, Condition, OnTimeout, Plan, Selector, Step};
 use sim_model::system::MessageClass;
 

@@ -8,12 +8,12 @@ mod store;
 use super::KeyComponent;
 use super::model::{ModelKey, TxnModel, TxnSteps};
 use super::translate::translate;
-use crate::internal::{check_levels_of_view, check_store};
 use crate::lin::tests::random::Dice;
 use crate::lin::{Kv, Limits, NEVER, Partitions, Timed, Verdict, check};
+use crate::{check_levels_of_view, check_store};
 use clients::ClientMix;
-use history::internal::{HistoryView, TxnTable};
 use history::{Call, History, OpId, Outcome, Reply, describe};
+use history::{HistoryView, TxnTable};
 use kvapi::TxnReply;
 
 const KINDS: [&str; 7] = ["gi", "gic", "gsad", "gtao", "gicnd", "ggstapdoicn", "tdo"];

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use history::{Call, Expect, Key, Reply};
-use kvapi::internal::{Action, KeyOp};
+use kvapi::{Action, KeyOp};
 use kvapi::{
     KeyInfo, OpKind, OpResult, OpStatus, Precondition, Requirement, Ttl, Txn, TxnOp, TxnReply,
     decimal_sum,

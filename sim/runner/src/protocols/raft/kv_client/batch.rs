@@ -6,7 +6,7 @@
 use super::{CallResult, Worker, error};
 use crate::reports::ClientReport;
 use crate::reports::display::describe_call;
-use history::internal::KvCall;
+use history::KvCall;
 use sim_model::system::kv::CallError;
 
 impl Worker {

@@ -3,8 +3,8 @@
 //!
 //! This is the side of the client. It shares no code with the package `protocols`.
 
-use history::internal::{MAX_TTL_MILLIS, written_bytes};
-use kvapi::internal::{Action, KeyOp, Transaction};
+use history::{MAX_TTL_MILLIS, written_bytes};
+use kvapi::{Action, KeyOp, Transaction};
 use kvapi::{OpResult, OpStatus, Precondition, Ttl};
 use sim_model::plan::ClientProtocol;
 

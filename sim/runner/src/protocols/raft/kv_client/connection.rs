@@ -4,9 +4,9 @@ use super::link::Exchange;
 use super::{Route, Worker, commands, is_known};
 use crate::reports::ClientReport;
 use crate::reports::display::describe_call;
-use history::internal::KvCall;
+use history::KvCall;
 use history::quoted;
-use kvapi::internal::Transaction;
+use kvapi::Transaction;
 use kvapi::{OpResult, TxnReply};
 use protocols::BackendError;
 use sim_model::plan::ClientProtocol;
@@ -82,7 +82,7 @@ mod tests {
     use super::*;
     use history::Reply;
     use kvapi::OpStatus;
-    use kvapi::internal::{Action, KeyOp};
+    use kvapi::{Action, KeyOp};
 
     /// Judges a request to add 2 to a counter. The connection submits an increment for each element
     /// of `submitted`.

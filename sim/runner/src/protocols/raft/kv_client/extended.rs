@@ -4,10 +4,10 @@
 use super::commands::{array, bulk, line, redis_request, start_of_reply};
 use super::{LastSeen, Route, Worker, bytes, is_known};
 use bytes::Bytes;
-use history::internal::{KvCall, add_decimals, plain_op};
-use kvapi::internal::{Action, KeyOp, Transaction};
+use history::{KvCall, add_decimals, plain_op};
+use kvapi::{Action, KeyOp, Transaction};
 use kvapi::{KeyGuard, OpResult, OpStatus, Requirement, Ttl};
-use sim_model::internal::PlannedCall;
+use sim_model::PlannedCall;
 use sim_model::plan::{ClientProtocol, ExpireOption, PlannedCommand};
 
 impl Worker {

@@ -1,8 +1,6 @@
 //! The operations that a store must reject, whatever its state: see the limits in [`kvapi`].
 
-use history::internal::{
-    KvCall, MAX_BATCH_BYTES, MAX_KEY, MAX_VALUE, charged_bytes, keys_of, written_bytes,
-};
+use history::{KvCall, MAX_BATCH_BYTES, MAX_KEY, MAX_VALUE, charged_bytes, keys_of, written_bytes};
 
 /// Describes how an operation exceeds a limit. `None`: it does not. `shard_of` returns the shard of
 /// a key, if the store has shards.
@@ -37,7 +35,7 @@ fn too_large(what: &str, size: usize, limit: usize) -> Option<String> {
 mod tests {
     use super::*;
     use bytes::Bytes;
-    use kvapi::internal::{Action, KeyOp, Transaction};
+    use kvapi::{Action, KeyOp, Transaction};
 
     #[test]
     fn keys_and_values_may_reach_their_limits() {

@@ -7,10 +7,10 @@ use super::pipeline_model::{ConnectionModel, KeysReply, ScanPage, SentCommand};
 use super::{Worker, bytes};
 use crate::reports::ClientReport;
 use bytes::Bytes;
-use history::internal::plain_op;
-use kvapi::internal::{Action, KeyOp, Transaction};
-use sim_model::internal::{Pipeline, PipelineStep};
+use history::plain_op;
+use kvapi::{Action, KeyOp, Transaction};
 use sim_model::plan::{ClientProtocol, PlannedOp};
+use sim_model::{Pipeline, PipelineStep};
 
 /// A client abandons a scan after this many pages, so that a large store does not occupy it.
 const MAX_PAGES: usize = 40;

@@ -2,7 +2,7 @@
 
 use super::bytes;
 use bytes::Bytes;
-use kvapi::internal::{Action, KeyOp, Transaction};
+use kvapi::{Action, KeyOp, Transaction};
 use kvapi::{KeyGuard, KeyInfo, Precondition, Ttl, TxnReply};
 use sim_model::plan::{PlannedCondition, PlannedOp, PlannedTtl, PlannedTxn, Verb};
 use std::collections::BTreeMap;

@@ -27,7 +27,7 @@ use labrpc::{EntryPayload, Event, Index, Members, NodeId, Role, Term};
 use read_ages::ReadAges;
 use shards::ShardTracker;
 use sim_model::system::{DiskPart, DurableChange, MessageClass};
-use sim_oracle::internal::ClusterOracle;
+use sim_oracle::ClusterOracle;
 use sim_oracle::{
     Fact, GroupIndex, Oracles, ServiceMarks, Violation, hash_of_command, hash_of_payload,
     recovery_violation, runner_violation,

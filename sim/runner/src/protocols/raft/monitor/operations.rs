@@ -4,8 +4,8 @@ use super::RaftMonitor;
 use crate::reports::{ClientReport, OperatorReport, OperatorStep};
 use labrpc::sim::{EventTime, NodeSet, Observed};
 use labrpc::{EntryPayload, Event, Index, NodeId, Role};
-use sim_model::internal::{ClusterProcedure, ClusterResult, MachineChange, Procedure};
-use sim_oracle::internal::{OperationFinding, ProcedureStart};
+use sim_model::{ClusterProcedure, ClusterResult, MachineChange, Procedure};
+use sim_oracle::{OperationFinding, ProcedureStart};
 use sim_oracle::{Oracles, runner_violation};
 
 /// Whether the disk of a server has this committed entry.

@@ -1,7 +1,7 @@
 //! Passes the commands that a key/value service applies or refuses to the checks.
 
 use super::RaftMonitor;
-use history::internal::KvCall;
+use history::KvCall;
 use labrpc::Index;
 use labrpc::sim::EventTime;
 use sim_model::system::kv::LogPosition;

@@ -1,1 +1,0 @@
-../../../../labrpc/build.rs

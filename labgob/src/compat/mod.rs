@@ -1,5 +1,0 @@
-//! The formats and names of earlier releases. This module converts them to today's, so that no
-//! other module knows them.
-
-#[doc(hidden)]
-pub mod api;

@@ -1,0 +1,200 @@
+//! The commands that need an extended [`Action`]. A store may lack these operations, for example
+//! while its cluster is upgraded.
+
+use super::multi::check_limits;
+use super::reply::ErrorLine;
+use super::request::{SYNTAX_ERROR, integer_argument, is_option};
+use super::session::LocalCall;
+use super::strings::{ReplyForm, Translated, Translation, one, op, set_op};
+use super::table::{CommandHandler, CommandSpec};
+use crate::Backend;
+use bytes::Bytes;
+use kvapi::{Action, KeyOp, Transaction};
+use kvapi::{MAX_VALUE, Requirement, Ttl, shard_of_slot, slot_of, slots_of_shard};
+use std::collections::BTreeMap;
+
+/// Watchers receive the deletions of a flush if the shard has at most this many keys.
+const LISTED_DELETIONS: u64 = 1 << 10;
+/// Redis reports a longer value as a mistake of the client.
+const MAX_REDIS_VALUE: i64 = 512 << 20;
+
+/// Refuses a command that Redis would execute, but the store cannot. Inside `MULTI`, the refusal
+/// must come before any command is executed.
+pub fn check_support(
+    command: &CommandSpec,
+    words: &[&[u8]],
+    backend: &dyn Backend,
+) -> Result<(), ErrorLine> {
+    let CommandHandler::Store(translate) = command.handler else { return Ok(()) };
+    let support = check_store(backend);
+    // Only the transactions of these commands can exceed a limit that their requests meet.
+    if support.is_ok() && !matches!(command.name, "msetnx" | "setrange") {
+        return Ok(());
+    }
+    let Ok(Translation { ops, .. }) = translate(words, backend) else { return Ok(()) };
+    let txn = Transaction { guards: Vec::new(), ops };
+    if let Action::SetRange { offset, ref bytes } = txn.ops[0].action
+        && offset as usize + bytes.len() > MAX_VALUE
+    {
+        return Err(ErrorLine::too_large("value", MAX_VALUE, "bytes"));
+    }
+    if txn.has_extended_ops() {
+        support.and(check_limits(txn.op_count(), txn.size()))
+    } else {
+        Ok(())
+    }
+}
+
+fn check_store(backend: &dyn Backend) -> Result<(), ErrorLine> {
+    let refusal = |why| format!("ERR this command or option is not available: {why}").into();
+    backend.check_extended_ops().map_err(refusal)
+}
+
+/// An operation that takes effect only if its key passes all tests.
+pub fn guarded(tests: Vec<Requirement>, op: KeyOp, form: ReplyForm) -> Translated {
+    let mut ops = Vec::with_capacity(tests.len() + 1);
+    let dependents = (1..=tests.len() as u32).rev();
+    let tests = tests
+        .into_iter()
+        .zip(dependents)
+        .map(|(test, next)| KeyOp::require(op.key.clone(), test, next));
+    ops.extend(tests);
+    ops.push(op);
+    Ok(Translation { ops, form })
+}
+
+/// The test for `IFEQ value` or `IFNE value`.
+pub fn comparison(option: &[u8], value: &[u8]) -> Option<Requirement> {
+    let value = || Bytes::copy_from_slice(value);
+    let equal = is_option(option, "ifeq").then(|| Requirement::Equal(value()));
+    equal.or_else(|| is_option(option, "ifne").then(|| Requirement::Unequal(value())))
+}
+
+/// Parses the options of `EXPIRE`. The result gives their tests for the new time to live.
+pub fn expire_options(options: &[&[u8]]) -> Result<impl Fn(u64) -> Vec<Requirement>, ErrorLine> {
+    let mut given = [false; 4];
+    for option in options {
+        let nth = ["nx", "xx", "gt", "lt"].iter().position(|name| is_option(option, name));
+        given[nth.ok_or_else(|| ErrorLine::quoting("ERR Unsupported option ", option, ""))?] = true;
+    }
+    let [nx, xx, gt, lt] = given;
+    if nx && (xx || gt || lt) {
+        return Err("ERR NX and XX, GT or LT options at the same time are not compatible".into());
+    }
+    if gt && lt {
+        return Err("ERR GT and LT options at the same time are not compatible".into());
+    }
+    Ok(move |millis| {
+        let tests = [
+            nx.then_some(Requirement::NEVER_EXPIRES),
+            xx.then_some(Requirement::EXPIRES),
+            gt.then_some(Requirement::TtlBelow(millis)),
+            lt.then_some(Requirement::TtlAbove(millis)),
+        ];
+        tests.into_iter().flatten().collect()
+    })
+}
+
+pub fn delex(words: &[&[u8]], _: &dyn Backend) -> Translated {
+    let test = match words[2..] {
+        [] => return one(op(words[1], Action::Delete), ReplyForm::Existing),
+        [option, value] => comparison(option, value),
+        _ => return Err(ErrorLine::wrong_arity("delex")),
+    };
+    let test = test.ok_or("ERR Invalid condition. Use IFEQ or IFNE")?;
+    guarded(vec![test], op(words[1], Action::Delete), ReplyForm::AppliedToExisting)
+}
+
+pub fn setrange(words: &[&[u8]], _: &dyn Backend) -> Translated {
+    let (offset, bytes) = (integer_argument(words[2])?, Bytes::copy_from_slice(words[3]));
+    let end = offset.saturating_add(bytes.len() as i64);
+    if offset < 0 {
+        Err("ERR offset is out of range".into())
+    } else if bytes.is_empty() {
+        one(op(words[1], Action::Read), ReplyForm::Length(0))
+    } else if end > MAX_REDIS_VALUE {
+        Err("ERR string exceeds maximum allowed size (proto-max-bulk-len)".into())
+    } else {
+        let write = Action::SetRange { offset: offset as u32, bytes };
+        one(KeyOp::new(words[1].to_vec(), write), ReplyForm::LengthAtLeast(end))
+    }
+}
+
+pub fn incrbyfloat(words: &[&[u8]], _: &dyn Backend) -> Translated {
+    let amount = Bytes::copy_from_slice(words[2]);
+    let add = KeyOp::new(words[1].to_vec(), Action::AddDecimal(amount.clone()));
+    one(add.returning_value(), ReplyForm::Sum(amount))
+}
+
+pub fn msetnx(words: &[&[u8]], _: &dyn Backend) -> Translated {
+    let (pairs, []) = words[1..].as_chunks() else { return Err(ErrorLine::wrong_arity("msetnx")) };
+    let tests = pairs.iter().zip((0..2 * pairs.len() as u32).rev());
+    let tests =
+        tests.map(|([key, _], next)| KeyOp::require(key.to_vec(), Requirement::Absent, next));
+    let sets = pairs.iter().map(|[key, value]| set_op(key, value, Ttl::Never));
+    Ok(Translation { ops: tests.chain(sets).collect(), form: ReplyForm::Applied })
+}
+
+/// These operations change nothing if `from` is absent.
+fn move_key(from: &[u8], to: &[u8]) -> [KeyOp; 3] {
+    [
+        op(from, Action::Read),
+        KeyOp::new(to.to_vec(), Action::CopyPrevious),
+        op(from, Action::Delete),
+    ]
+}
+
+pub fn rename(words: &[&[u8]], _: &dyn Backend) -> Translated {
+    let form = ReplyForm::NeedsKey(Box::new(ReplyForm::Status));
+    if words[1] == words[2] {
+        return one(op(words[1], Action::Read), form);
+    }
+    Ok(Translation { ops: move_key(words[1], words[2]).into(), form })
+}
+
+pub fn renamenx(words: &[&[u8]], _: &dyn Backend) -> Translated {
+    let moves = move_key(words[1], words[2]);
+    let is_free = KeyOp::require(words[2].to_vec(), Requirement::Absent, moves.len() as u32);
+    let ops = [is_free].into_iter().chain(moves).collect();
+    Ok(Translation { ops, form: ReplyForm::NeedsKey(Box::new(ReplyForm::Applied)) })
+}
+
+/// The operations of `FLUSHDB` and `FLUSHALL`: one for each shard. A cluster client asks each
+/// group, so with redirects they cover only the shards of this node's group, which may have none.
+pub fn flush(words: &[&[u8]], call: &LocalCall<'_, '_>) -> Result<Vec<KeyOp>, ErrorLine> {
+    match words[1..] {
+        [] => {}
+        [mode] if is_option(mode, "sync") || is_option(mode, "async") => {}
+        _ => return Err(SYNTAX_ERROR.into()),
+    }
+    check_store(call.backend)?;
+    let shards = call.backend.shards();
+    let mut keys = key_of_each_shard(shards);
+    if call.node.options.redirects {
+        keys.retain(|shard, _| call.backend.redirection(*shard).is_none());
+    }
+    let clear = |key| KeyOp::new(key, Action::Clear { shards, listed: LISTED_DELETIONS });
+    Ok(keys.into_values().map(clear).collect())
+}
+
+/// Only a key leads a transaction to its shard. The keys of two bytes reach every slot.
+fn key_of_each_shard(shards: u32) -> BTreeMap<u32, Vec<u8>> {
+    let wanted = (0..shards).filter(|shard| !slots_of_shard(*shard, shards).is_empty()).count();
+    let (mut keys, mut candidates) = (BTreeMap::new(), (0..=u16::MAX).map(u16::to_be_bytes));
+    while keys.len() < wanted
+        && let Some(key) = candidates.next()
+    {
+        keys.entry(shard_of_slot(slot_of(&key), shards)).or_insert_with(|| key.to_vec());
+    }
+    keys
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_flush_reaches_every_shard() {
+        for shards in [1, 10, kvapi::SLOTS] {
+            assert!(super::key_of_each_shard(shards).into_keys().eq(0..shards));
+        }
+    }
+}

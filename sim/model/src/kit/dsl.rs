@@ -1,0 +1,142 @@
+//! A small language (DSL) for scripts: methods of [`Plan`] that the scenarios of all suites share.
+//!
+//! Most targeted scenarios run on a `controlled_cluster`. The election timeouts of this cluster
+//! are 10 to 20 s, and a short script ends before they expire. So a server campaigns only when the
+//! script moves the server's clock forward. The seed still decides the delays of messages and
+//! disks.
+
+pub use crate::plan::SETTLE;
+
+use crate::kit::builder::PlanBuilder;
+use crate::plan::{Action, Client, Condition, FinalPhase, OnTimeout, Plan, Selector, Step};
+use labrpc::sim::{CrashTiming, DiskConditions, DurationRange, Effect, SimDuration};
+
+/// Longer than any election timeout of [`controlled_cluster`].
+const JUMP: SimDuration = SimDuration::secs(30);
+
+/// `s(3)` is the server that traces call S3. The name is short because scripts use it so often.
+pub fn s(n: u32) -> Selector {
+    Selector::s(n)
+}
+
+/// Selects the servers with these numbers.
+pub fn servers<const N: usize>(numbers: [u32; N]) -> Selector {
+    let all = numbers.into_iter().map(s);
+    all.reduce(Selector::or).unwrap_or(Selector::None)
+}
+
+/// A client that runs only the operations that [`Plan::invoke`] requests.
+pub fn idle_client(talks_to: Selector) -> Client {
+    Client { talks_to, from: SimDuration::ZERO, ops: Vec::new() }
+}
+
+/// A cluster with election timeouts of 10 to 20 seconds. A power failure loses every unsynced
+/// write.
+pub fn controlled_cluster(builder: &mut PlanBuilder, servers: u32) -> Plan {
+    let mut plan = builder.plan(servers);
+    plan.knobs.election = DurationRange::of(SimDuration::secs(10), SimDuration::secs(20));
+    plan.knobs.heartbeat = SimDuration::millis(200);
+    plan.disk = DiskConditions { keep: 0, tear: 0, ..DiskConditions::default() };
+    plan.final_phase = FinalPhase { within: SimDuration::secs(120), ..FinalPhase::default() };
+    // Wait until all servers are running.
+    plan.sleep(SETTLE);
+    plan
+}
+
+/// Steps for elections, crashes, membership and stored commands.
+pub trait ScriptSteps {
+    /// Makes the election timeout of servers expire.
+    fn campaign(&mut self, who: Selector) -> &mut Plan;
+
+    /// Makes a server campaign, and waits until it leads.
+    fn elect(&mut self, who: u32) -> &mut Plan;
+
+    /// Cuts the power of a server at its next `effect`, such as a write or a send. The parameter
+    /// `on` selects the effect: it is a prefix of the file name, the message kind or the event
+    /// name. The server restarts 10 ms later.
+    fn power_off_at(&mut self, who: u32, effect: Effect, on: &str, edge: CrashTiming) -> &mut Plan;
+
+    /// Starts servers and waits until they are running.
+    fn boot(&mut self, who: Selector) -> &mut Plan;
+
+    /// Sets the desired voters.
+    fn reconfigure(&mut self, voters: Selector) -> &mut Plan;
+
+    /// Waits until the configuration in force has the desired voters.
+    fn await_reconfigured(&mut self) -> &mut Plan;
+
+    /// In the final phase, a random majority of the servers recovers first. This majority must make
+    /// progress alone.
+    fn recover_majority_first(&mut self);
+
+    /// Waits until the commands tagged `tag` are durable on the servers `on`. A timeout is a
+    /// violation, because the rest of the script needs these commands.
+    fn await_stored(&mut self, tag: &str, on: Selector) -> &mut Plan;
+
+    /// Expects that at most this many operations have failed since the start of the run.
+    fn expect_failures(&mut self, at_most: u32) -> &mut Plan;
+}
+
+impl ScriptSteps for Plan {
+    fn campaign(&mut self, who: Selector) -> &mut Plan {
+        self.act(Action::ClockJump { who, by: JUMP }).sleep(SETTLE)
+    }
+
+    fn elect(&mut self, who: u32) -> &mut Plan {
+        self.campaign(s(who)).wait_leader(s(who))
+    }
+
+    fn power_off_at(&mut self, who: u32, effect: Effect, on: &str, edge: CrashTiming) -> &mut Plan {
+        let back_after = Some(SimDuration::millis(10));
+        self.act(Action::CrashAt {
+            who: s(who),
+            effect,
+            on: on.into(),
+            nth: 1,
+            edge,
+            power: true,
+            back_after,
+        })
+    }
+
+    fn boot(&mut self, who: Selector) -> &mut Plan {
+        self.restart(who.clone());
+        self.then(Step::Await {
+            condition: Condition::Up(who),
+            within: SimDuration::secs(10),
+            on_timeout: OnTimeout::Violation,
+        })
+        .sleep(SETTLE)
+    }
+
+    fn reconfigure(&mut self, voters: Selector) -> &mut Plan {
+        self.act(Action::Reconfigure { voters })
+    }
+
+    fn await_reconfigured(&mut self) -> &mut Plan {
+        let condition = Condition::Reconfigured;
+        self.then(Step::Await {
+            condition,
+            within: SimDuration::secs(20),
+            on_timeout: OnTimeout::Violation,
+        })
+    }
+
+    fn recover_majority_first(&mut self) {
+        self.final_phase =
+            FinalPhase { core: Some(Selector::All.any(self.majority())), ..FinalPhase::default() };
+    }
+
+    fn await_stored(&mut self, tag: &str, on: Selector) -> &mut Plan {
+        let condition = Condition::Stored { tag: tag.into(), on };
+        self.then(Step::Await {
+            condition,
+            within: SimDuration::secs(5),
+            on_timeout: OnTimeout::Violation,
+        })
+    }
+
+    fn expect_failures(&mut self, at_most: u32) -> &mut Plan {
+        self.then(Step::ExpectFailedOperations { at_most })
+    }
+}

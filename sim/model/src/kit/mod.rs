@@ -1,0 +1,365 @@
+//! What a scenario and a suite are, and what all scenarios are written with.
+//!
+//! This module knows no scenario. Users import its items through `sim::scenario`.
+
+pub mod bounds;
+pub mod builder;
+pub mod dsl;
+pub mod faults;
+mod lock_delays;
+mod power_failures;
+#[doc(hidden)]
+pub mod small_limits;
+mod table;
+pub mod waivers;
+
+pub use table::{Episode, FaultDraw, FaultKind, FaultProfile, SystemShape};
+
+use crate::RunSpec;
+use crate::checks::CheckInfo;
+use crate::plan::Plan;
+use crate::system::front_end::front_end;
+use crate::system::{Difference, MessageClass, SystemUnderTest};
+use builder::PlanBuilder;
+use labrpc::settings::STRICT_CHECKS;
+use std::sync::Arc;
+
+/// The origin of a scenario.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Origin {
+    /// A test of the MIT 6.824 course. The scenario has the name of the test, or a similar one.
+    Course,
+    /// Tests what the course's tests omit.
+    Extended,
+    /// Also draws from the seed which kinds of faults occur at all.
+    Swarm,
+    /// Written for one planted bug, or for a few.
+    Targeted,
+    /// Bounds the messages, the latency or the disk space of one mechanism. Only systems with
+    /// [`Capabilities::efficient`](crate::system::Capabilities::efficient) run such a scenario.
+    Efficiency,
+}
+
+/// A capability that a scenario requires of the system under test.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Requirement {
+    /// Takes snapshots.
+    Snapshots,
+    /// Names the message kinds of its Raft requests, so that faults can target them.
+    RequestKinds,
+    /// Names the message kinds of its Raft replies.
+    ReplyKinds,
+    /// Names the message kinds that groups exchange.
+    GroupMessageKinds,
+    /// Names the message kinds of its replies to clients.
+    ClientReplyKinds,
+    /// Transfers leadership on request.
+    LeadershipTransfer,
+    /// Confirms reads with a read index.
+    ConfirmedReads,
+    /// Changes its membership at run time.
+    MembershipChanges,
+    /// Resends entries that a follower's disk has lost.
+    LogRepair,
+    /// Refuses peers whose disks are outdated.
+    OutdatedPeers,
+    /// Answers reads under a lease.
+    Leases,
+    /// Answers reads at followers.
+    FollowerReads,
+    /// Executes transactions, expires keys and serves watchers.
+    Transactions,
+    /// Computes the digest of a snapshot.
+    SnapshotDigests,
+    /// Can keep its state in a file.
+    Engines,
+    /// Claims to meet the bounds of the efficiency scenarios.
+    Efficiency,
+    /// Is a ring with sloppy quorums and hinted handoff.
+    SloppyQuorums,
+    /// Is a ring with joining and leaving.
+    Moves,
+    /// Is a ring with last-writer-wins.
+    LastWriterWins,
+    /// Is a ring with a failure detector.
+    FailureDetector,
+    /// Is a ring with safe collection under any delay.
+    SafeCollection,
+}
+
+impl Requirement {
+    fn is_met(self, system: &dyn SystemUnderTest) -> bool {
+        let abilities = system.options().capabilities;
+        let ring = || front_end(system).ring_capabilities();
+        let names = |class: MessageClass| !system.kinds(class).is_empty();
+        let names_snapshot = |class: MessageClass| !abilities.snapshots || names(class);
+        match self {
+            Requirement::Snapshots => abilities.snapshots,
+            Requirement::RequestKinds => {
+                names(MessageClass::VoteRequest)
+                    && names(MessageClass::Append)
+                    && names_snapshot(MessageClass::Install)
+            }
+            Requirement::ReplyKinds => {
+                names(MessageClass::VoteReply)
+                    && names(MessageClass::AppendReply)
+                    && names_snapshot(MessageClass::InstallReply)
+            }
+            Requirement::GroupMessageKinds => {
+                names(MessageClass::ServiceRequest) && names(MessageClass::ServiceReply)
+            }
+            Requirement::ClientReplyKinds => names(MessageClass::ClientReply),
+            Requirement::LeadershipTransfer => abilities.transfer,
+            Requirement::ConfirmedReads => abilities.reads,
+            Requirement::MembershipChanges => abilities.membership,
+            Requirement::LogRepair => abilities.log_repair,
+            Requirement::OutdatedPeers => abilities.outdated_peers,
+            Requirement::Leases => abilities.leases,
+            Requirement::FollowerReads => abilities.follower_reads,
+            Requirement::Transactions => abilities.transactions,
+            Requirement::SnapshotDigests => abilities.snapshot_digests,
+            Requirement::Engines => abilities.engines,
+            Requirement::Efficiency => abilities.efficient,
+            Requirement::SloppyQuorums => ring().sloppy_quorums,
+            Requirement::Moves => ring().moves,
+            Requirement::LastWriterWins => ring().last_writer_wins,
+            Requirement::FailureDetector => ring().failure_detector,
+            Requirement::SafeCollection => ring().safe_collection,
+        }
+    }
+
+    /// Returns what a system without this capability lacks, for `shardlab list`.
+    fn about(self) -> &'static str {
+        match self {
+            Requirement::Snapshots => "snapshots",
+            Requirement::RequestKinds => "the message kinds of requests",
+            Requirement::ReplyKinds => "the message kinds of replies",
+            Requirement::GroupMessageKinds => "the message kinds between groups",
+            Requirement::ClientReplyKinds => "the message kinds of replies to clients",
+            Requirement::LeadershipTransfer => "leadership transfer",
+            Requirement::ConfirmedReads => "confirmed reads",
+            Requirement::MembershipChanges => "membership changes",
+            Requirement::LogRepair => "the repair of truncated logs",
+            Requirement::OutdatedPeers => "the refusal of peers with outdated disks",
+            Requirement::Leases => "leases",
+            Requirement::FollowerReads => "reads at followers",
+            Requirement::Transactions => "transactions",
+            Requirement::SnapshotDigests => "digests of snapshots",
+            Requirement::Engines => "a state engine on the disk",
+            Requirement::Efficiency => "the bounds on efficiency",
+            Requirement::SloppyQuorums => "sloppy quorums and hinted handoff",
+            Requirement::Moves => "joining and leaving",
+            Requirement::LastWriterWins => "last-writer-wins",
+            Requirement::FailureDetector => "a failure detector",
+            Requirement::SafeCollection => "safe collection under any delay",
+        }
+    }
+}
+
+/// A family of plans, one for each seed.
+#[derive(Clone, Copy)]
+pub struct Scenario {
+    /// Unique name. The sampled choices depend on the name, so a renamed scenario has different
+    /// plans.
+    pub name: &'static str,
+    /// The origin of the scenario.
+    pub origin: Origin,
+    /// One sentence: what happens to the cluster, and what must hold.
+    pub about: &'static str,
+    requirements: &'static [Requirement],
+    build: fn(&mut PlanBuilder) -> Plan,
+}
+
+impl Scenario {
+    #[doc(hidden)]
+    pub const fn of(
+        origin: Origin,
+        name: &'static str,
+        about: &'static str,
+        build: fn(&mut PlanBuilder) -> Plan,
+    ) -> Scenario {
+        Scenario { name, origin, about, requirements: &[], build }
+    }
+
+    /// A scenario after a test of the course.
+    pub const fn course(
+        name: &'static str,
+        about: &'static str,
+        build: fn(&mut PlanBuilder) -> Plan,
+    ) -> Scenario {
+        Scenario::of(Origin::Course, name, about, build)
+    }
+
+    /// A scenario for what the tests of the course omit.
+    pub const fn extended(
+        name: &'static str,
+        about: &'static str,
+        build: fn(&mut PlanBuilder) -> Plan,
+    ) -> Scenario {
+        Scenario::of(Origin::Extended, name, about, build)
+    }
+
+    /// A scenario that also draws which kinds of faults occur at all. `hunt` runs such scenarios.
+    pub const fn swarm(
+        name: &'static str,
+        about: &'static str,
+        build: fn(&mut PlanBuilder) -> Plan,
+    ) -> Scenario {
+        Scenario::of(Origin::Swarm, name, about, build)
+    }
+
+    #[doc(hidden)]
+    pub const fn targeted(
+        name: &'static str,
+        about: &'static str,
+        build: fn(&mut PlanBuilder) -> Plan,
+    ) -> Scenario {
+        Scenario::of(Origin::Targeted, name, about, build).requires(&[Requirement::RequestKinds])
+    }
+
+    #[doc(hidden)]
+    pub const fn efficiency(
+        name: &'static str,
+        about: &'static str,
+        build: fn(&mut PlanBuilder) -> Plan,
+    ) -> Scenario {
+        Scenario::of(Origin::Efficiency, name, about, build).requires(&[Requirement::Efficiency])
+    }
+
+    #[doc(hidden)]
+    pub const fn requires(self, requirements: &'static [Requirement]) -> Scenario {
+        Scenario { requirements, ..self }
+    }
+
+    /// Draws the plan of this scenario for another scenario, which can then change it.
+    pub fn draw(&self, builder: &mut PlanBuilder) -> Plan {
+        // The caller may discard the plan or draw several, so each plan takes its own settings
+        // along, and the caller's stay in the builder.
+        let outer_settings = std::mem::take(&mut builder.spec.settings);
+        let mut plan = (self.build)(builder);
+        builder.spec.move_settings_to(&mut plan);
+        builder.spec.settings = outer_settings;
+        plan
+    }
+
+    /// The capabilities that a system lacks. If there are none, the system can run the scenario.
+    fn lacks(&self, system: &dyn SystemUnderTest) -> Vec<&'static str> {
+        let missing = self.requirements.iter().filter(|requirement| !requirement.is_met(system));
+        missing.map(|requirement| requirement.about()).collect()
+    }
+}
+
+/// A system under test and its scenarios.
+#[derive(Clone)]
+pub struct Suite {
+    /// Name of the suite.
+    pub name: &'static str,
+    /// The system under test.
+    pub system: Arc<dyn SystemUnderTest>,
+    /// The scenarios that the system can run.
+    pub scenarios: Vec<Scenario>,
+    /// The scenarios that the system cannot run, with the capabilities that it lacks.
+    pub unsupported: Vec<(Scenario, Vec<&'static str>)>,
+}
+
+impl Suite {
+    /// Builds a suite. `all` may contain scenarios that the system cannot run.
+    pub fn of<'a>(
+        system: Arc<dyn SystemUnderTest>,
+        all: impl Iterator<Item = &'a Scenario>,
+    ) -> Suite {
+        let mut suite =
+            Suite { name: system.name(), system, scenarios: Vec::new(), unsupported: Vec::new() };
+        for scenario in all {
+            match scenario.lacks(&*suite.system) {
+                lacks if lacks.is_empty() => suite.scenarios.push(*scenario),
+                lacks => suite.unsupported.push((*scenario, lacks)),
+            }
+        }
+        suite
+    }
+
+    /// Builds the plan of a scenario for a seed, optionally with a planted bug.
+    ///
+    /// # Panics
+    /// If the scenario uses a setting with a dot that the system does not have.
+    pub fn plan(&self, scenario: &Scenario, seed: u64, bug: Option<&str>) -> Plan {
+        self.spec(scenario, seed, bug).into_plan()
+    }
+
+    #[doc(hidden)]
+    pub fn spec(&self, scenario: &Scenario, seed: u64, bug: Option<&str>) -> RunSpec {
+        self.spec_by(PlanBuilder::new(scenario.name, seed, &*self.system), scenario, bug)
+    }
+
+    #[doc(hidden)]
+    pub fn plan_by(&self, builder: PlanBuilder, scenario: &Scenario, bug: Option<&str>) -> Plan {
+        self.spec_by(builder, scenario, bug).into_plan()
+    }
+
+    fn spec_by(&self, mut builder: PlanBuilder, scenario: &Scenario, bug: Option<&str>) -> RunSpec {
+        // From here on the settings are in the plan, because `adapt_plan` may read or change them.
+        let mut plan = scenario.draw(&mut builder);
+        if scenario.origin == Origin::Swarm && !builder.is_focused {
+            faults::lose_disk(&builder, &mut plan);
+            faults::truncate_logs(&builder, &mut plan);
+            faults::damage_logs(&builder, &mut plan);
+        }
+        if scenario.origin == Origin::Swarm && builder.supports(STRICT_CHECKS.name) {
+            plan.set(STRICT_CHECKS.name, 1);
+        }
+        // Membership changes ask for one of both knobs. A lease serves instead, and no check
+        // demands pre-votes.
+        if builder.dialect.has(Difference::LeaseRefusesVotes) && !builder.abilities.check_quorum {
+            plan.knobs.pre_vote |= std::mem::take(&mut plan.knobs.check_quorum);
+        }
+        let options = self.system.options();
+        let own_settings = options.own_settings;
+        for setting in own_settings {
+            let value = *builder.separate_rng(setting.name).pick(setting.values);
+            if scenario.origin == Origin::Swarm && value != setting.values[0] {
+                plan.set(setting.name, value);
+            }
+        }
+        plan.suite = self.name.into();
+        plan.bug = bug.map(String::from);
+        self.system.adapt_plan(&mut plan);
+        if let Some(file_system) = options.file_system {
+            power_failures::draw(&builder, &mut plan, file_system);
+        }
+        waivers::waive(&mut plan);
+        let module = self.system.module().map(String::from);
+        let program = self.system.program();
+        let lock_delays = program.map_or(Vec::new(), |it| lock_delays::draw(&builder, &plan, it));
+        let spec = RunSpec { module, lock_delays, ..builder.spec.with_plan(plan) };
+        if let Err(why) = spec.check_own_settings(own_settings) {
+            panic!("the scenario `{}` is invalid: {why}", scenario.name);
+        }
+        spec
+    }
+
+    /// Checks whether the system has the services and the groups that a plan needs.
+    ///
+    /// # Errors
+    /// What the system lacks.
+    pub fn check_fit(&self, plan: &Plan) -> Result<(), String> {
+        let front_end = front_end(&*self.system);
+        front_end.check_services(self.name, plan)?;
+        plan.check_own_settings(self.system.options().own_settings)?;
+        front_end.check_plan(plan)
+    }
+
+    /// The checks that the system adds to those of the laboratory.
+    pub fn own_checks(&self) -> Vec<&'static CheckInfo> {
+        let mut checks = front_end(&*self.system).reported_checks();
+        checks.extend(self.system.checkers(&Plan::default()).iter().flat_map(|it| it.checks()));
+        let renamed = self.system.wording().into_iter().flat_map(|it| it.renamed_checks());
+        checks.extend(renamed.map(|(_, check)| *check));
+        checks
+    }
+
+    /// Finds a scenario that the system can run. `None` if there is none with this name.
+    pub fn scenario(&self, name: &str) -> Option<&Scenario> {
+        self.scenarios.iter().find(|scenario| scenario.name == name)
+    }
+}

@@ -1,5 +1,0 @@
-//! The program of `src/main.rs`.
-
-extern crate foreign_220e376 as foreign;
-
-include!(concat!(env!("OUT_DIR"), "/main.rs"));

@@ -1,1 +1,0 @@
-../../../../bc1616d2/python/src/shardlab/_errors.py
