@@ -54,11 +54,7 @@ pub mod engine;
 mod gauge;
 pub use bugs::{BugId, NamedBug};
 pub use kvraft::store::growth::adds_data;
-pub use kvraft::store::write::KvWrite;
 pub use procedure::ProcedureError;
-pub use rsm::writes::{AppliesWrites, LoggedWrite, WithWrites};
-pub use shardkv::machine::ShardKvMachine;
-pub use shardkv::store::write::GroupWrite;
 #[cfg(feature = "sim")]
 pub use suites::operated::suites_with_operators;
 

@@ -3,16 +3,14 @@
 //! This is a thin, typed wrapper around [`rsm::ServiceClerk`] in `rsm/clerk.rs`, which gives each
 //! command its sequence number, finds the leader and retries.
 
-use super::machine::KvMachine;
+use super::machine::Kv;
 use super::operation::{Expect, KvAnswer, KvCommand, KvQuery, KvReply};
 use super::server_config::KINDS;
-use super::store::write::{KvWrite, check_batch};
-use crate::compat::commands::to_query;
+use super::store::limits::check_batch;
 use crate::rsm::bugs::bug;
 use crate::rsm::{self, Consistency, Failure, ReplicaAnswer, RetryPolicy};
 use bytes::Bytes;
-use kvapi::Transaction;
-use kvapi::{ChangePage, Txn, TxnReply};
+use kvapi::{ChangePage, Precondition, Txn, TxnReply};
 use labrpc::{Env, Index};
 
 /// A client of the key/value store. The client runs one operation at a time.
@@ -20,7 +18,7 @@ use labrpc::{Env, Index};
 /// # Errors
 /// Every operation can fail. The [`Failure`] tells whether the command may have been executed. No
 /// command is executed twice.
-pub struct Clerk(pub(super) rsm::ServiceClerk<KvMachine>);
+pub struct Clerk(pub(super) rsm::ServiceClerk<Kv>);
 
 impl Clerk {
     /// The clerk registers a session before its first command.
@@ -89,10 +87,6 @@ impl Clerk {
 
     /// Executes a command. Returns its log index and its reply.
     pub async fn command(&mut self, command: KvCommand) -> Result<(Index, KvReply), Failure> {
-        self.write(command.into()).await
-    }
-
-    async fn write(&mut self, command: KvWrite) -> Result<(Index, KvReply), Failure> {
         match self.0.command(command).await? {
             (_, KvReply::TooLarge(error)) => Err(error.into()),
             done => Ok(done),
@@ -128,17 +122,10 @@ impl Clerk {
     /// log index and the replies. There may be fewer replies than transactions, as
     /// [`KvReply::Batch`] explains.
     pub async fn transact(&mut self, batch: Vec<Txn>) -> Result<(Index, Vec<TxnReply>), Failure> {
-        self.run_batch(batch.into_iter().map(Transaction::from).collect()).await
-    }
-
-    /// Like [`Clerk::transact`], but takes transactions in their internal form.
-    pub(super) async fn run_batch(
-        &mut self,
-        batch: Vec<Transaction>,
-    ) -> Result<(Index, Vec<TxnReply>), Failure> {
         check_batch(&batch)?;
-        if batch.iter().all(Transaction::is_read_only) {
-            let (index, answer) = self.query(KvQuery::Batch(to_query(batch))).await?;
+        check_conditions(&batch)?;
+        if batch.iter().all(Txn::is_read_only) {
+            let (index, answer) = self.query(KvQuery::Batch(batch)).await?;
             let KvAnswer::Batch(replies) = answer else { return Err(Failure::Unknown) };
             return Ok((index, replies));
         }
@@ -149,9 +136,9 @@ impl Clerk {
 
     pub(super) async fn write_batch(
         &mut self,
-        batch: Vec<Transaction>,
+        batch: Vec<Txn>,
     ) -> Result<(Index, Vec<TxnReply>), Failure> {
-        match self.write(KvWrite::Batch(batch)).await? {
+        match self.command(KvCommand::Batch(batch)).await? {
             (index, KvReply::Batch(replies)) => Ok((index, replies)),
             _ => Err(Failure::Unknown),
         }
@@ -170,6 +157,13 @@ impl Clerk {
             _ => Err(Failure::Unknown),
         }
     }
+}
+
+/// Refuses a batch that no server could decode.
+pub(crate) fn check_conditions(batch: &[Txn]) -> Result<(), Failure> {
+    let mut ops = batch.iter().flat_map(|txn| &txn.ops);
+    let is_valid = ops.all(|op| op.condition == Precondition::Always || op.kind.takes_condition());
+    if is_valid { Ok(()) } else { Err(Failure::InvalidCondition) }
 }
 
 /// The result of a scan.

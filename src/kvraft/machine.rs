@@ -1,6 +1,6 @@
 //! The key/value map, as a deterministic state machine.
 //!
-//! Start at `Kv::apply_write`, which executes a committed command, and at `Kv::query`, which
+//! Start at `Kv::apply`, which executes a committed command, and at `Kv::query`, which
 //! answers a read. There is no duplicate detection in this file, because `Replica::apply_once` in
 //! `rsm/replica.rs` filters out retries before they reach the map.
 
@@ -9,15 +9,12 @@ use super::store::change_log::{ChangeLog, KindRef};
 use super::store::edits::Totals;
 use super::store::expiry::Deadlines;
 use super::store::slot::Slot;
-use super::store::write::KvWrite;
-use crate::compat::commands::{of_query, released_cancellation};
 use crate::engine::table::{AnyTable, Table};
 use crate::engine::types::TableId;
 use crate::rsm::bugs::bug;
 use crate::rsm::config::ServiceConfig;
 use crate::rsm::digest;
-use crate::rsm::machine::{Malformed, StateMachine, TooLarge};
-use crate::rsm::writes::{AppliesWrites, LoggedWrite, WithWrites};
+use crate::rsm::machine::{CommandInfo, Malformed, StateMachine, Tables, TooLarge};
 use bytes::Bytes;
 use kvapi::Ttl;
 use labrpc::{Index, Tuning};
@@ -104,34 +101,6 @@ impl Kv {
     }
 }
 
-/// The state machine that a server runs. It decodes log entries as [`KvWrite`], the internal form
-/// of [`KvCommand`].
-pub(crate) type KvMachine = WithWrites<Kv>;
-
-impl AppliesWrites for Kv {
-    type Write = KvWrite;
-
-    fn apply_write(&mut self, command: &KvWrite) -> KvReply {
-        match command {
-            KvWrite::Put { key, value } => self.put(key, value),
-            KvWrite::Append { key, value } => match self.size_after_adding(key, value) {
-                ..=MAX_VALUE => KvReply::Written { version: self.append(key, value) },
-                size => KvReply::TooLarge(TooLarge { size: size as u64, limit: MAX_VALUE as u64 }),
-            },
-            KvWrite::Delete { key } => {
-                KvReply::Deleted { existed: self.remove(key, KindRef::Delete) }
-            }
-            KvWrite::Cas { key, expect, value } => self.cas(key, expect, value),
-            KvWrite::Batch(batch) => KvReply::Batch(self.execute_batch(batch)),
-            KvWrite::Tick(tick) => {
-                self.tick(*tick);
-                KvReply::Ticked
-            }
-            KvWrite::Cancel { key } => self.cancel(key),
-        }
-    }
-}
-
 impl StateMachine for Kv {
     const TAG: u8 = b'k';
     const HAS_EQUAL_SNAPSHOTS: bool = true;
@@ -151,11 +120,23 @@ impl StateMachine for Kv {
     }
 
     fn apply(&mut self, _: Index, command: &KvCommand) -> KvReply {
-        self.apply_write(&command.clone().into())
-    }
-
-    fn is_internal(command: &KvCommand) -> bool {
-        KvWrite::from(command.clone()).is_internal()
+        match command {
+            KvCommand::Put { key, value } => self.put(key, value),
+            KvCommand::Append { key, value } => match self.size_after_adding(key, value) {
+                ..=MAX_VALUE => KvReply::Written { version: self.append(key, value) },
+                size => KvReply::TooLarge(TooLarge { size: size as u64, limit: MAX_VALUE as u64 }),
+            },
+            KvCommand::Delete { key } => {
+                KvReply::Deleted { existed: self.remove(key, KindRef::Delete) }
+            }
+            KvCommand::Cas { key, expect, value } => self.cas(key, expect, value),
+            KvCommand::Batch(batch) => KvReply::Batch(self.execute_batch(batch)),
+            KvCommand::Tick(tick) => {
+                self.tick(*tick);
+                KvReply::Ticked
+            }
+            KvCommand::Cancel { key } => self.cancel(key),
+        }
     }
 
     fn query(&self, query: &KvQuery) -> KvAnswer {
@@ -166,7 +147,7 @@ impl StateMachine for Kv {
             }
             KvQuery::Scan { prefix, limit } => self.scan(prefix, None, *limit),
             KvQuery::ScanAfter { prefix, after, limit } => self.scan(prefix, Some(after), *limit),
-            KvQuery::Batch(batch) => KvAnswer::Batch(self.read_batch(&of_query(batch))),
+            KvQuery::Batch(batch) => KvAnswer::Batch(self.read_batch(batch)),
             KvQuery::Changes { prefix, after } => {
                 KvAnswer::Changes(self.changes.page(prefix, *after, &self.tuning))
             }
@@ -183,6 +164,28 @@ impl StateMachine for Kv {
         Kv::new(config).load(bytes)
     }
 
+    fn tables(&mut self) -> Option<&mut dyn Tables> {
+        Some(self)
+    }
+
+    fn digest(&self) -> u64 {
+        digest::mix(self.totals.digest, digest::mix(self.clock, self.changes.digest()))
+    }
+
+    fn cancellation(command: &KvCommand) -> Option<KvCommand> {
+        Some(KvCommand::Cancel { key: command.key().clone() })
+    }
+
+    fn is_cancelled(reply: &KvReply) -> bool {
+        reply.is_cancelled()
+    }
+
+    fn admit(command: &KvCommand) -> Result<CommandInfo, TooLarge> {
+        command.admit()
+    }
+}
+
+impl Tables for Kv {
     fn visit_tables(&mut self, visit: &mut dyn FnMut(&mut dyn AnyTable)) {
         visit(&mut self.map);
         bug!(self, TtlNotInSnapshot => return);
@@ -197,29 +200,5 @@ impl StateMachine for Kv {
             deadlines.extend(slot.deadline.map(|deadline| (deadline, key)));
         }
         if totals == self.totals { self.deadlines.verify(deadlines) } else { Err(Malformed) }
-    }
-
-    fn digest(&self) -> u64 {
-        digest::mix(self.totals.digest, digest::mix(self.clock, self.changes.digest()))
-    }
-
-    fn generated_bytes(command: &KvCommand) -> u64 {
-        KvWrite::from(command.clone()).generated_bytes()
-    }
-
-    fn adds_data(command: &KvCommand) -> bool {
-        KvWrite::from(command.clone()).adds_data()
-    }
-
-    fn cancellation(command: &KvCommand) -> Option<KvCommand> {
-        Some(released_cancellation(command.key()))
-    }
-
-    fn is_cancelled(reply: &KvReply) -> bool {
-        reply.is_cancelled()
-    }
-
-    fn check_size(command: &KvCommand) -> Result<(), TooLarge> {
-        command.check()
     }
 }

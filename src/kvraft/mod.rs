@@ -56,7 +56,7 @@
 //! a server makes sure that its answer is up to date.
 
 mod bugs;
-mod clerk;
+pub(crate) mod clerk;
 #[cfg(feature = "sim")]
 pub mod lab;
 pub(crate) mod machine;

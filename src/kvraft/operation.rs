@@ -3,9 +3,9 @@
 //! An absent key has version 0. An existing key has a value and a version, which starts at 1 and
 //! increases by 1 with every write. If a deleted key is written again, its version is 1 again.
 
-use super::store::write::KvWrite;
-use crate::rsm::machine::TooLarge;
-use crate::rsm::writes::LoggedWrite;
+use super::store::growth;
+use super::store::limits::{check_batch, first_key, within};
+use crate::rsm::machine::{CommandInfo, TooLarge};
 use bytes::Bytes;
 use kvapi::{ChangePage, ClockTick, Txn, TxnReply};
 use labrpc::Tuning;
@@ -27,8 +27,8 @@ pub(crate) fn page_limits(tuning: &Tuning) -> (u64, usize) {
     )
 }
 
-/// A write.
-#[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+/// A write. `store/encoding.rs` serializes and hashes it.
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub enum KvCommand {
     /// Sets the value. The key loses its flags and its TTL.
     Put {
@@ -53,6 +53,11 @@ pub enum KvCommand {
     Batch(Vec<Txn>),
     /// Advances the clock of the store. Only the leader may propose a tick.
     Tick(ClockTick),
+    /// Withdraws a command that was refused for lack of disk space. It uses up that command's
+    /// sequence number, so a delayed copy is treated as a duplicate. The key selects the shard.
+    Cancel {
+        key: Bytes,
+    },
 }
 
 /// The empty key that `key()` returns for a command without keys.
@@ -65,19 +70,41 @@ impl KvCommand {
             KvCommand::Put { key, .. }
             | KvCommand::Append { key, .. }
             | KvCommand::Delete { key }
-            | KvCommand::Cas { key, .. } => key,
-            KvCommand::Batch(batch) => batch.iter().flat_map(Txn::keys).next().unwrap_or(&NO_KEY),
+            | KvCommand::Cas { key, .. }
+            | KvCommand::Cancel { key } => key,
+            KvCommand::Batch(batch) => first_key(batch),
             KvCommand::Tick(_) => &NO_KEY,
         }
     }
 
-    /// Checks the sizes of all keys and values.
+    /// Checks the sizes of all keys and values, and describes the command.
     ///
     /// # Errors
     /// [`TooLarge`] if a key exceeds [`MAX_KEY`], a value exceeds [`MAX_VALUE`], or a batch exceeds
     /// [`kvapi::MAX_BATCH_OPS`] or [`kvapi::MAX_BATCH_BYTES`].
-    pub fn check(&self) -> Result<(), TooLarge> {
-        KvWrite::from(self.clone()).check_size()
+    pub fn admit(&self) -> Result<CommandInfo, TooLarge> {
+        within(self.key(), MAX_KEY)?;
+        let mut info = CommandInfo::default();
+        match self {
+            KvCommand::Put { value, .. }
+            | KvCommand::Append { value, .. }
+            | KvCommand::Cas { value, .. } => {
+                if let KvCommand::Cas { expect: Expect::Value(Some(expected)), .. } = self {
+                    within(expected, MAX_VALUE)?;
+                }
+                within(value, MAX_VALUE)?;
+                info.adds_data = true;
+            }
+            KvCommand::Batch(batch) => {
+                check_batch(batch)?;
+                let ops = batch.iter().flat_map(|txn| &txn.ops);
+                info.generated_bytes = ops.map(|op| op.kind.padding() as u64).sum();
+                info.adds_data = batch.iter().any(growth::adds_data);
+            }
+            KvCommand::Tick(_) => info.is_internal = true,
+            KvCommand::Delete { .. } | KvCommand::Cancel { .. } => {}
+        }
+        Ok(info)
     }
 }
 

@@ -1,9 +1,8 @@
 //! The configuration of a key/value server.
 
-use super::machine::{Kv, KvMachine};
+use super::machine::Kv;
 use super::store::ticker::Ticker;
 use crate::raft::{self, DriverOptions};
-use crate::rsm::server::parts::{Booting, boot_with_writes};
 use crate::rsm::{self, Bug, Kinds, Malformed, Replica, ServerConfig, ServerParts};
 use labrpc::{Env, Kind};
 
@@ -40,10 +39,6 @@ impl ServerConfig for KvConfig {
         let ticker = Box::new(Ticker::new(env.clone(), service));
         ServerParts { raft, options, service, settings: service, reconciler: Some(ticker) }
     }
-
-    fn boot_server(self, env: Env, observer: Option<rsm::Observer>) -> Booting {
-        boot_with_writes(self.into_parts(&env), env, observer)
-    }
 }
 
 /// The digest of the state in a snapshot, as in [`rsm::Observation`].
@@ -51,5 +46,5 @@ impl ServerConfig for KvConfig {
 /// # Errors
 /// [`Malformed`] if the content is not a snapshot of a key/value server.
 pub fn digest_of_snapshot(content: &[u8]) -> Result<u64, Malformed> {
-    Replica::<KvMachine>::digest_of_snapshot(content)
+    Replica::<Kv>::digest_of_snapshot(content)
 }

@@ -10,7 +10,7 @@ use crate::kvraft::StoredKey;
 use crate::raft::EntryId;
 use crate::rsm::download::Download;
 use crate::rsm::{Replica, ServiceClerk};
-use crate::shardkv::machine::ShardKvMachine;
+use crate::shardkv::machine::ShardKv;
 use crate::shardkv::{self, GroupQuery, GroupSettings};
 use crate::shardmaster::{GroupId, ShardConfig, ShardId, shard_of};
 use bytes::Bytes;
@@ -187,8 +187,7 @@ impl ShardCollector<'_> {
         for servers in self.led_groups().await.into_values() {
             let env = self.client.env();
             let policy = self.client.retry_policy();
-            let mut clerk =
-                ServiceClerk::<ShardKvMachine>::new(env, servers, shardkv::KINDS, policy);
+            let mut clerk = ServiceClerk::<ShardKv>::new(env, servers, shardkv::KINDS, policy);
             // A group tells the number when it refuses a shard.
             let query =
                 GroupQuery::Scan { shard: ShardId(u32::MAX), prefix: Bytes::new(), limit: 0 };
@@ -221,8 +220,7 @@ impl SavedGroup<'_> {
         let SavedGroup { client, group, servers, shards, patience } = self;
         let env = client.env();
         let policy = client.retry_policy();
-        let mut clerk =
-            ServiceClerk::<ShardKvMachine>::new(env, servers.clone(), shardkv::KINDS, policy);
+        let mut clerk = ServiceClerk::<ShardKv>::new(env, servers.clone(), shardkv::KINDS, policy);
         // This read is linearizable: its index covers every write that was acknowledged before.
         let status = clerk.query(GroupQuery::Status).await;
         let (index, answer) = status.map_err(|_| SaveError::Unavailable(group))?;
@@ -275,7 +273,7 @@ impl SavedGroup<'_> {
 
 /// The head of a group's checkpoint. It tells which tables belong to which shards.
 struct GroupState {
-    replica: Replica<ShardKvMachine>,
+    replica: Replica<ShardKv>,
     /// The wanted shards that the group serves.
     shards: BTreeSet<ShardId>,
 }
@@ -287,7 +285,7 @@ impl GroupState {
         wanted: &BTreeSet<ShardId>,
     ) -> Result<GroupState, Malformed> {
         let checkpoint = Checkpoint { head: Bytes::copy_from_slice(head), ..Checkpoint::default() };
-        let replica = Replica::<ShardKvMachine>::open(Default::default(), settings, &checkpoint)?;
+        let replica = Replica::<ShardKv>::open(Default::default(), settings, &checkpoint)?;
         let owned = replica.machine().owned().map(|(shard, _)| shard);
         let shards = owned.filter(|shard| wanted.contains(shard)).collect();
         Ok(GroupState { replica, shards })

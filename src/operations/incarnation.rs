@@ -7,8 +7,7 @@ use super::access::{ClusterError, ClusterProcedures};
 use crate::rsm::Failure;
 use crate::shardmaster::{ConfigNum, MasterClerk, ShardConfig};
 use futures::future::join_all;
-use kvapi::Transaction;
-use kvapi::{Precondition, TxnReply};
+use kvapi::{Precondition, Txn, TxnReply};
 use std::time::Duration;
 
 /// The time for a server of the controller to answer a question that can stay open.
@@ -39,7 +38,7 @@ impl Incarnation {
     }
 
     /// Replaces the uniques in the conditions of a transaction with revisions.
-    pub fn resolve_uniques(self, txn: &mut Transaction) {
+    pub fn resolve_uniques(self, txn: &mut Txn) {
         for op in &mut txn.ops {
             if let Precondition::ValueRevision(number) = &mut op.condition {
                 *number = self.revision(*number);

@@ -5,7 +5,7 @@ use super::status::{GroupMembers, ServerState, ServiceStatus, log_status};
 use crate::raft::{self, ChangeError, Entry, EntryId, ProposeError};
 use crate::rsm::{Request, Response, StateMachine};
 use crate::shardkv;
-use crate::shardkv::machine::ShardKvMachine;
+use crate::shardkv::machine::ShardKv;
 use crate::shardmaster::{self, ShardMaster};
 use labrpc::{Env, Kind, NodeId};
 use serde::{Deserialize, Serialize};
@@ -114,12 +114,8 @@ async fn service_status(env: &Env, role: NodeRole) -> Option<ServiceStatus> {
             Some(ServiceStatus::from(&config))
         }
         NodeRole::Group(_) => {
-            match query_service::<ShardKvMachine>(
-                env,
-                shardkv::KINDS.query,
-                shardkv::GroupQuery::Status,
-            )
-            .await?
+            match query_service::<ShardKv>(env, shardkv::KINDS.query, shardkv::GroupQuery::Status)
+                .await?
             {
                 shardkv::GroupAnswer::Status(status) => Some(status.into()),
                 _ => None,

@@ -15,7 +15,7 @@ use super::status::{GroupView, ServerReport};
 use super::survivors::Survivor;
 use crate::kvraft::{Kv, KvAnswer, KvQuery};
 use crate::rsm::{Request, StateMachine};
-use crate::shardkv::machine::ShardKvMachine;
+use crate::shardkv::machine::ShardKv;
 use crate::shardkv::{self, GroupAnswer, GroupQuery, GroupStatus};
 use crate::shardmaster::{ConfigNum, GroupId, ShardConfig, ShardId};
 use bytes::Bytes;
@@ -215,7 +215,7 @@ impl ClusterProcedures<'_> {
                 GroupQuery::Scan { shard: ShardId(u32::MAX), prefix: Bytes::new(), limit: 0 };
             let env = self.env();
             let request = Request::LocalRead(query);
-            let answer = query_server::<ShardKvMachine>(
+            let answer = query_server::<ShardKv>(
                 &env,
                 server.id,
                 shardkv::KINDS.query,

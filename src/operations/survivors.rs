@@ -9,7 +9,7 @@ use crate::engine::{Engine, Label, MemoryEngine};
 use crate::raft::{Entry, EntryId, Payload};
 use crate::rsm::download::Download;
 use crate::rsm::{Replica, UnknownOperation};
-use crate::shardkv::machine::ShardKvMachine;
+use crate::shardkv::machine::ShardKv;
 use crate::shardmaster::GroupId;
 use futures::future::join_all;
 use labrpc::{Index, NodeId};
@@ -19,7 +19,7 @@ pub struct Survivor {
     pub name: String,
     /// The last entry that the state includes. It may not be committed.
     pub last: EntryId,
-    pub state: Replica<ShardKvMachine>,
+    pub state: Replica<ShardKv>,
 }
 
 impl ClusterProcedures<'_> {
@@ -72,7 +72,7 @@ impl ClusterProcedures<'_> {
         (group, shards): (GroupId, u32),
         server: NodeId,
         ends: LogPage,
-    ) -> Option<Result<(EntryId, Replica<ShardKvMachine>), UnknownOperation>> {
+    ) -> Option<Result<(EntryId, Replica<ShardKv>), UnknownOperation>> {
         let settings = self.0.group_settings(group, shards);
         let (mut replica, mut prev) = if ends.snapshot == EntryId::ZERO {
             (Replica::new(Default::default(), settings), EntryId::ZERO)

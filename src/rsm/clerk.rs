@@ -15,8 +15,8 @@ use super::machine::{StateMachine, TooLarge};
 use super::message::{Consistency, Kinds, ReplicaAnswer, Request, Response};
 use super::servers::SharedServers;
 use super::sessions::SessionId;
-use crate::compat::out_of_space::decode_response;
 use crate::pacing::{LARGE_MESSAGE, await_reply};
+use crate::rsm::message::decode_response;
 use bytes::Bytes;
 use labrpc::{Env, Event, Index, Kind, NodeId, Time, settings};
 use large_request::Reminder;
@@ -77,6 +77,12 @@ pub enum Failure {
          `{{user1}}.name` and `{{user1}}.mail`"
     )]
     CrossShard,
+    /// The command was not executed and will not be: an operation has a condition, although its
+    /// kind [takes none](kvapi::OpKind::takes_condition).
+    #[error(
+        "not executed: an extended operation cannot have a condition; put a `Require` before it"
+    )]
+    InvalidCondition,
     /// A group of a sharded service and its controller are configured with different numbers of
     /// shards. The group serves no shard until this is fixed. The outcome is unknown, because an
     /// earlier try may have reached another group.
@@ -98,7 +104,10 @@ impl Failure {
     pub const fn may_have_executed(&self) -> bool {
         match self {
             Failure::Unknown | Failure::ShardCountMismatch { .. } => true,
-            Failure::Unavailable | Failure::TooLarge(_) | Failure::CrossShard => false,
+            Failure::Unavailable
+            | Failure::TooLarge(_)
+            | Failure::CrossShard
+            | Failure::InvalidCondition => false,
         }
     }
 }
@@ -184,7 +193,7 @@ impl<M: StateMachine> ServiceClerk<M> {
     /// [`Failure`]. [`Failure::may_have_executed`] tells whether the command may have been
     /// executed.
     pub async fn command(&mut self, command: M::Command) -> Result<(Index, M::Reply), Failure> {
-        M::check_size(&command)?;
+        M::admit(&command)?;
         let deadline = self.env.now() + self.config.deadline;
         self.check_room(&command).await?;
         let session = match self.session {
@@ -251,7 +260,7 @@ impl<M: StateMachine> ServiceClerk<M> {
         &mut self,
         command: M::Command,
     ) -> Result<(Index, M::Reply), Failure> {
-        M::check_size(&command)?;
+        M::admit(&command)?;
         let deadline = self.env.now() + self.config.deadline;
         match self.request(Request::ApplyIdempotent(command), deadline).await? {
             Response::Done { index, reply } => Ok((index, reply)),

@@ -34,12 +34,6 @@ pub trait StateMachine: Debug + Send + Sized + 'static {
     type Query: Clone + Debug + Serialize + DeserializeOwned + Send + Sync + 'static;
     type Answer: Clone + Debug + Serialize + DeserializeOwned + Send + Sync + 'static;
 
-    /// True if the state machine stores the client sessions itself.
-    ///
-    /// A sharded service needs this: when a shard moves to another group's log, its sessions move
-    /// with it. The replica then neither stores nor registers sessions.
-    const MANAGES_SESSIONS: bool = false;
-
     /// True if [`StateMachine::snapshot`] returns equal bytes for equal states, on any server. A
     /// follower can then continue the transfer of a snapshot with a new or restarted leader.
     const HAS_EQUAL_SNAPSHOTS: bool = false;
@@ -54,43 +48,23 @@ pub trait StateMachine: Debug + Send + Sized + 'static {
     /// Executes the command of the log entry at `index`.
     fn apply(&mut self, index: Index, command: &Self::Command) -> Self::Reply;
 
-    /// Executes a command of a session and records the reply. Does not execute the command if the
-    /// session has already executed it or a later one, or if the session counts as evicted.
+    /// Checks the size of a command before it enters the log, and describes it.
     ///
-    /// Called only if [`StateMachine::MANAGES_SESSIONS`] is true.
-    fn apply_once(
-        &mut self,
-        index: Index,
-        _session: SessionId,
-        _seq: u64,
-        command: &Self::Command,
-    ) -> ApplyOutcome<Self::Reply> {
-        ApplyOutcome::Executed(index, self.apply(index, command))
+    /// # Errors
+    /// [`TooLarge`], if the command exceeds a limit of the service.
+    fn admit(_command: &Self::Command) -> Result<CommandInfo, TooLarge> {
+        Ok(CommandInfo::default())
     }
 
-    /// The outcome of a command if it is already decided; `None` if the log must decide.
-    ///
-    /// Called only if [`StateMachine::MANAGES_SESSIONS`] is true. `is_leader` tells whether this
-    /// server believes that it leads: the state of a follower may lag behind.
-    fn cached_reply(
-        &self,
-        _session: SessionId,
-        _seq: u64,
-        _command: &Self::Command,
-        _is_leader: bool,
-    ) -> Option<ApplyOutcome<Self::Reply>> {
+    /// The client sessions, if the state machine stores them itself. The replica then neither
+    /// stores nor registers sessions.
+    fn sessions(&mut self) -> Option<&mut dyn OwnSessions<Self>> {
         None
     }
 
-    /// True if the command has the same effect when it is executed twice or late. Such a command
-    /// needs no session.
-    fn is_idempotent(_command: &Self::Command) -> bool {
-        false
-    }
-
-    /// True if only the service's reconciler may propose the command, and no client.
-    fn is_internal(_command: &Self::Command) -> bool {
-        false
+    /// The tables of the state. A state that is always small needs none.
+    fn tables(&mut self) -> Option<&mut dyn Tables> {
+        None
     }
 
     /// Drains the events emitted since the last call. They are not replicated state.
@@ -112,7 +86,7 @@ pub trait StateMachine: Debug + Send + Sized + 'static {
         false
     }
 
-    /// Encodes the whole state, except for the rows of its [tables](StateMachine::visit_tables).
+    /// Encodes the whole state, except for the rows of its [tables](StateMachine::tables).
     fn snapshot(&self) -> Vec<u8>;
 
     /// Appends [`StateMachine::snapshot`]. A large state can save a copy by overriding this.
@@ -127,62 +101,78 @@ pub trait StateMachine: Debug + Send + Sized + 'static {
     /// [`Malformed`], if the bytes are not a snapshot of this version.
     fn restore(settings: &Self::Settings, bytes: &[u8]) -> Result<Self, Malformed>;
 
-    /// Calls `visit` for each [`crate::engine::Table`] of the state. The server keeps their rows in
-    /// its engine, and removes a table from the engine when it is no longer visited. A state that
-    /// is always small needs no tables.
-    fn visit_tables(&mut self, _visit: &mut dyn FnMut(&mut dyn AnyTable)) {}
+    /// A digest that is equal for equal states, whatever commands led to them.
+    fn digest(&self) -> u64;
+
+    /// A small command without an effect, for the same session table as `command`. A clerk sends it
+    /// under the sequence number of a refused command, so that no late copy of that one is
+    /// executed.
+    fn cancellation(_command: &Self::Command) -> Option<Self::Command> {
+        None
+    }
+
+    /// True for the reply to a cancellation. No command that had an effect has this reply.
+    fn is_cancelled(_reply: &Self::Reply) -> bool {
+        false
+    }
+}
+
+/// What a server needs to know about a command without executing it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct CommandInfo {
+    /// The command has the same effect when it is executed twice or late, so it needs no session.
+    pub is_idempotent: bool,
+    /// Only the service's reconciler may propose the command, and no client.
+    pub is_internal: bool,
+    /// The command can make the state larger. A leader refuses it if a disk of its group is nearly
+    /// full. The service must then have a [`StateMachine::cancellation`] for it.
+    pub adds_data: bool,
+    /// The most bytes that the command writes without containing or reading them. They count
+    /// towards the next checkpoint, so that small commands cannot overfill the write buffers.
+    pub generated_bytes: u64,
+}
+
+/// Client sessions that are part of a state. A sharded service needs this: when a shard moves to
+/// another group's log, its sessions move with it.
+pub trait OwnSessions<M: StateMachine> {
+    /// Executes a command of a session and records the reply. Does not execute the command if the
+    /// session has already executed it or a later one, or if the session counts as evicted.
+    fn apply_once(
+        &mut self,
+        index: Index,
+        session: SessionId,
+        seq: u64,
+        command: &M::Command,
+    ) -> ApplyOutcome<M::Reply>;
+
+    /// The outcome of a command if it is already decided; `None` if the log must decide.
+    /// `is_leader` tells whether this server believes that it leads: the state of a follower may
+    /// lag behind.
+    fn cached_reply(
+        &self,
+        session: SessionId,
+        seq: u64,
+        command: &M::Command,
+        is_leader: bool,
+    ) -> Option<ApplyOutcome<M::Reply>>;
+}
+
+/// A state whose rows the server keeps in its engine.
+pub trait Tables {
+    /// Calls `visit` for each [`crate::engine::Table`] of the state. The server removes a table
+    /// from the engine when it is no longer visited.
+    fn visit_tables(&mut self, visit: &mut dyn FnMut(&mut dyn AnyTable));
 
     /// Reads all rows, and compares them with what the rest of the state says about them, such as
     /// their digest.
     ///
     /// # Errors
     /// [`Malformed`], if they differ.
-    fn verify_tables(&self) -> Result<(), Malformed> {
-        Ok(())
-    }
-
-    /// A digest that is equal for equal states, whatever commands led to them.
-    fn digest(&self) -> u64;
-
-    /// The most bytes that a command writes without containing or reading them. They count towards
-    /// the next checkpoint, so that small commands cannot overfill the write buffers.
-    fn generated_bytes(_command: &Self::Command) -> u64 {
-        0
-    }
-
-    /// True if the command can make the state larger. A leader refuses it if a disk of its group is
-    /// nearly full. The service must then have a [`StateMachine::cancellation`] for it.
-    #[doc(hidden)]
-    fn adds_data(_command: &Self::Command) -> bool {
-        false
-    }
+    fn verify_tables(&self) -> Result<(), Malformed>;
 
     /// The number and the bytes of each part of the state that can move to another group.
-    #[doc(hidden)]
     fn part_sizes(&self) -> Vec<(u32, u64)> {
         Vec::new()
-    }
-
-    /// A small command without an effect, for the same session table as `command`. A clerk sends it
-    /// under the sequence number of a refused command, so that no late copy of that one is
-    /// executed.
-    #[doc(hidden)]
-    fn cancellation(_command: &Self::Command) -> Option<Self::Command> {
-        None
-    }
-
-    /// True for the reply to a cancellation. No command that had an effect has this reply.
-    #[doc(hidden)]
-    fn is_cancelled(_reply: &Self::Reply) -> bool {
-        false
-    }
-
-    /// Checks the size of a command before it enters the log.
-    ///
-    /// # Errors
-    /// [`TooLarge`], if the command exceeds a limit of the service.
-    fn check_size(_command: &Self::Command) -> Result<(), TooLarge> {
-        Ok(())
     }
 }
 
@@ -194,28 +184,24 @@ pub struct TooLarge {
     pub limit: u64,
 }
 
-/// The two reasons that a [`TooLarge`] can stand for.
-#[derive(Clone, Copy)]
-pub(crate) enum SizeRefusal {
-    OverLimit { size: u64, limit: u64 },
-    OutOfSpace { size: u64 },
-}
-
 impl TooLarge {
+    /// The refusal of a request of this size by a store whose disks are nearly full.
+    pub(crate) fn out_of_space(size: usize) -> TooLarge {
+        TooLarge { size: size as u64, limit: 0 }
+    }
+
     /// Whether the store is out of disk space, in which case the same request can succeed later.
     pub fn is_lack_of_room(&self) -> bool {
-        matches!(SizeRefusal::from_released(*self), SizeRefusal::OutOfSpace { .. })
+        self.limit == 0
     }
 }
 
 impl fmt::Display for TooLarge {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match SizeRefusal::from_released(*self) {
-            SizeRefusal::OutOfSpace { .. } => f.write_str(kvapi::NO_ROOM),
-            SizeRefusal::OverLimit { size, limit } => {
-                write!(f, "too large: {size} exceeds the limit of {limit}")
-            }
+        if self.is_lack_of_room() {
+            return f.write_str(kvapi::NO_ROOM);
         }
+        write!(f, "too large: {} exceeds the limit of {}", self.size, self.limit)
     }
 }
 

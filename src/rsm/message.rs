@@ -5,21 +5,29 @@ use super::sessions::SessionId;
 use crate::raft::types::SnapshotMeta;
 use bytes::Bytes;
 use labrpc::{Index, Kind, NodeId};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 /// The message kind of [`Request::Export`] and [`Request::Barrier`], for every service.
 pub const EXPORT: Kind = Kind::new("export");
 
-/// The kind of an empty request for a [`RoomReport`].
-#[doc(hidden)]
+/// The kind of an empty request for a server's free disk space.
 pub const ROOM: Kind = Kind::new("room");
 
-/// Everything that a server can reply to a [`Request`]. [`Response`] is released, and cannot grow.
-pub(crate) enum ServerReply<R, A> {
-    Response(Response<R, A>),
-    /// The command would add data, but a disk is nearly full. This request has no effect.
-    OutOfSpace,
+/// The reply to a command that would add data while a disk is nearly full. The request has no
+/// effect. No [`Response`] begins with this byte.
+pub(crate) const OUT_OF_SPACE: &[u8] = b"\xffno room";
+
+/// Decodes the reply to a request of this size.
+pub(crate) fn decode_response<R: DeserializeOwned, A: DeserializeOwned>(
+    reply: &[u8],
+    size: usize,
+) -> Option<Response<R, A>> {
+    match reply {
+        OUT_OF_SPACE => Some(Response::TooLarge(TooLarge::out_of_space(size))),
+        _ => labgob::decode(reply).ok(),
+    }
 }
 
 /// How much free disk space a server has.
@@ -33,7 +41,7 @@ pub(crate) struct RoomReport {
     pub is_exhausted: bool,
     /// As the leader, it refuses a command of a higher cost.
     pub refuses_above: u64,
-    /// See [`StateMachine::part_sizes`](super::StateMachine::part_sizes).
+    /// See [`Tables::part_sizes`](super::Tables::part_sizes).
     pub part_sizes: Vec<(u32, u64)>,
 }
 

@@ -46,12 +46,11 @@ pub mod servers;
 pub(crate) mod sessions;
 pub mod snapshot_codec;
 pub mod storage;
-pub(crate) mod writes;
 
 pub use bugs::Bug;
 pub use clerk::{Failure, RetryPolicy, ServiceClerk};
 pub use config::{EngineConfig, EngineKind, Reads, ServiceConfig};
-pub use machine::{Malformed, StateMachine, TooLarge};
+pub use machine::{CommandInfo, Malformed, OwnSessions, StateMachine, Tables, TooLarge};
 pub use message::{Consistency, Kinds, ReplicaAnswer, Request, Response, Staleness};
 pub use observation::{Observation, Observer};
 pub use reconciler::Reconciler;

@@ -7,6 +7,7 @@ use super::machine::{Malformed, StateMachine};
 use super::sessions::{ApplyOutcome, DedupResult, SessionId, Sessions};
 use crate::engine::memory;
 use crate::engine::stream::Encoder;
+use crate::engine::table::AnyTable;
 use crate::engine::types::{Batch, Checkpoint, Label, TableId};
 use crate::engine::view::ReadView;
 use bytes::Bytes;
@@ -138,17 +139,16 @@ impl<M: StateMachine> Replica<M> {
         }
         self.applied = index;
         Ok(match decoded {
-            Ok(LogCommand::Register { .. }) if M::MANAGES_SESSIONS => ApplyOutcome::Nothing,
+            Ok(LogCommand::Register { .. }) if self.has_own_sessions() => ApplyOutcome::Nothing,
             Ok(LogCommand::Register { capacity }) => {
                 ApplyOutcome::Registered(self.sessions.register(index, capacity))
             }
             Ok(LogCommand::Operate { session, seq, command }) => {
-                self.generated_bytes += M::generated_bytes(&command);
+                self.generated_bytes += M::admit(&command).map_or(0, |it| it.generated_bytes);
                 // shardkv keeps its sessions with its shards. kvraft uses the replica's table.
-                if M::MANAGES_SESSIONS {
-                    self.machine.apply_once(index, session, seq, &command)
-                } else {
-                    self.apply_once(index, session, seq, &command)
+                match self.machine.sessions() {
+                    Some(own) => own.apply_once(index, session, seq, &command),
+                    None => self.apply_once(index, session, seq, &command),
                 }
             }
             Ok(LogCommand::Sessionless(command)) => {
@@ -187,16 +187,33 @@ impl<M: StateMachine> Replica<M> {
         }
     }
 
+    /// Whether the sessions are [part of the state](StateMachine::sessions).
+    pub(crate) fn has_own_sessions(&mut self) -> bool {
+        self.machine.sessions().is_some()
+    }
+
+    /// See [`Tables::verify_tables`](super::Tables::verify_tables).
+    ///
+    /// # Errors
+    /// [`Malformed`], if the rows differ from what the rest of the state says about them.
+    pub fn verify_tables(&mut self) -> Result<(), Malformed> {
+        self.machine.tables().map_or(Ok(()), |tables| tables.verify_tables())
+    }
+
+    pub(crate) fn part_sizes(&mut self) -> Vec<(u32, u64)> {
+        self.machine.tables().map_or_else(Vec::new, |tables| tables.part_sizes())
+    }
+
     /// The outcome of a command if it is already decided; `None` if the log must decide.
     pub fn cached_reply(
-        &self,
+        &mut self,
         id: SessionId,
         seq: u64,
         command: &M::Command,
         is_leader: bool,
     ) -> Option<ApplyOutcome<M::Reply>> {
-        if M::MANAGES_SESSIONS {
-            return self.machine.cached_reply(id, seq, command, is_leader);
+        if let Some(own) = self.machine.sessions() {
+            return own.cached_reply(id, seq, command, is_leader);
         }
         match self.sessions.check(self.applied, id, seq) {
             DedupResult::Duplicate(at, reply) => Some(ApplyOutcome::Executed(at, reply)),
@@ -239,7 +256,7 @@ impl<M: StateMachine> Replica<M> {
     /// The tables of the view that the state has removed or replaced.
     pub(super) fn dropped_tables(&mut self) -> Vec<TableId> {
         let mut dropped = self.view.tables();
-        self.machine.visit_tables(&mut |table| {
+        visit_tables(&mut self.machine, &mut |table| {
             if let (false, Ok(at)) = (table.is_new(), dropped.binary_search(&table.id())) {
                 dropped.remove(at);
             }
@@ -259,12 +276,12 @@ impl<M: StateMachine> Replica<M> {
         let dropped = self.dropped_tables();
         bug!(self, DroppedTableStays => let dropped = Vec::new());
         let mut batch = Batch { label, head: Some(self.head(buffer)), dropped, ..Batch::default() };
-        self.machine.visit_tables(&mut |table| table.move_changes(&mut batch));
+        visit_tables(&mut self.machine, &mut |table| table.move_changes(&mut batch));
         let batch = Arc::new(batch);
         if !bug!(self, ReadsMissOpenBatch) {
             self.view = self.view.with(batch.clone());
         }
-        self.machine.visit_tables(&mut |table| table.attach(&self.view));
+        visit_tables(&mut self.machine, &mut |table| table.attach(&self.view));
         batch
     }
 
@@ -272,7 +289,7 @@ impl<M: StateMachine> Replica<M> {
     pub fn attach(&mut self, view: &ReadView) {
         self.view = view.clone();
         // A table that was created meanwhile is not part of this checkpoint.
-        self.machine.visit_tables(&mut |table| {
+        visit_tables(&mut self.machine, &mut |table| {
             if !table.is_new() {
                 table.attach(view);
             }
@@ -303,7 +320,7 @@ impl<M: StateMachine> Replica<M> {
         }
         let sessions = Sessions::load(config, &mut rest)?;
         let mut machine = M::restore(&settings, rest)?;
-        machine.visit_tables(&mut |table| table.attach(view));
+        visit_tables(&mut machine, &mut |table| table.attach(view));
         Ok(Replica {
             config,
             settings,
@@ -325,7 +342,7 @@ impl<M: StateMachine> Replica<M> {
     /// Encodes the whole state as a [stream](crate::engine::stream).
     pub fn snapshot(&mut self) -> Vec<u8> {
         let mut rows = Vec::new();
-        self.machine.visit_tables(&mut |table| {
+        visit_tables(&mut self.machine, &mut |table| {
             rows.extend(table.encoded(Bound::Unbounded).map(|(key, row)| (table.id(), key, row)));
         });
         rows.sort_unstable();
@@ -345,8 +362,8 @@ impl<M: StateMachine> Replica<M> {
         let checkpoint = memory::decode(Label { index, ..Label::default() }, bytes)?;
         let mut replica = Replica::<M>::open(config, settings, &checkpoint)?;
         let mut unused = checkpoint.view.tables();
-        replica.machine.visit_tables(&mut |table| unused.retain(|id| *id != table.id()));
-        replica.machine.verify_tables()?;
+        visit_tables(&mut replica.machine, &mut |table| unused.retain(|id| *id != table.id()));
+        replica.verify_tables()?;
         if unused.is_empty() && replica.view.check().is_ok() { Ok(replica) } else { Err(Malformed) }
     }
 
@@ -370,4 +387,10 @@ pub(crate) fn through_snapshot<M: StateMachine + Clone>(
     let snapshot = Replica::with_state(settings.clone(), machine.clone()).snapshot();
     let restored = Replica::<M>::restore(config, settings, Index(0), &snapshot);
     (restored.expect("the snapshot is valid").machine, snapshot)
+}
+
+fn visit_tables(machine: &mut impl StateMachine, visit: &mut dyn FnMut(&mut dyn AnyTable)) {
+    if let Some(tables) = machine.tables() {
+        tables.visit_tables(visit);
+    }
 }

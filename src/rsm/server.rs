@@ -38,7 +38,7 @@ use super::observation::{Observation, Observer};
 use super::pending_replies::{OperationKey, PendingReplies};
 use super::reconciler::Reconciler;
 use super::replica::{LogCommand, Replica, UnknownOperation};
-use super::sessions::ApplyOutcome;
+use super::sessions::{ApplyOutcome, SessionId};
 use super::storage::Storage;
 use crate::engine::EngineError;
 use crate::gauge;
@@ -89,7 +89,8 @@ impl Server {
         config: C,
         observer: Option<Observer>,
     ) -> Result<Server, raft::BootError> {
-        config.boot_server(env, observer).await
+        let parts = config.into_parts(&env);
+        Box::pin(Server::start(env, parts, observer)).await
     }
 
     async fn start<M: StateMachine>(
@@ -267,7 +268,7 @@ impl<M: StateMachine> Driver<M> {
             match labgob::decode(&request.body) {
                 Ok(Request::Export { index, offset }) => self.export(request, index, offset),
                 Ok(_) if settings::NEEDLESS_REFUSALS.happens(&self.env) => self.turn_away(&request),
-                Ok(Request::Register { .. }) if M::MANAGES_SESSIONS => {
+                Ok(Request::Register { .. }) if self.replica.has_own_sessions() => {
                     self.respond(&request, Response::Malformed)
                 }
                 Ok(Request::Register { nonce }) => {
@@ -278,26 +279,8 @@ impl<M: StateMachine> Driver<M> {
                         encoded(&command),
                     );
                 }
-                Ok(Request::Operate { command, .. }) if M::is_internal(&command) => {
-                    self.respond(&request, Response::Malformed)
-                }
                 Ok(Request::Operate { session, seq, command }) => {
-                    let (_, is_leader) = self.node.state();
-                    if let Err(error) = M::check_size(&command) {
-                        self.respond(&request, Response::TooLarge(error));
-                    } else if let Some(outcome) =
-                        self.replica.cached_reply(session, seq, &command, is_leader)
-                    {
-                        if matches!(outcome, ApplyOutcome::Refused(_)) && self.observer.is_some() {
-                            self.observe_refusal(&LogCommand::Operate { session, seq, command });
-                        }
-                        self.respond(&request, self.response(&outcome));
-                    } else if self.admit(OperationKey::Operate(session, seq), &request, &command) {
-                        // Such a request has the encoding of its `LogCommand`. The log gets a copy,
-                        // because the body keeps the whole buffer of its connection.
-                        let command = Bytes::copy_from_slice(&request.body);
-                        self.submit(OperationKey::Operate(session, seq), request, command);
-                    }
+                    self.submit_command(request, session, seq, command);
                 }
                 Ok(Request::ApplyIdempotent(command)) => self.submit_idempotent(request, command),
                 Ok(Request::Query(query))
@@ -335,11 +318,40 @@ impl<M: StateMachine> Driver<M> {
         self.respond(request, refusal);
     }
 
+    /// Proposes a client's command, unless its outcome is already decided.
+    fn submit_command(
+        &mut self,
+        request: labrpc::Request,
+        session: SessionId,
+        seq: u64,
+        command: M::Command,
+    ) {
+        let info = match M::admit(&command) {
+            Ok(info) if info.is_internal => return self.respond(&request, Response::Malformed),
+            Ok(info) => info,
+            Err(error) => return self.respond(&request, Response::TooLarge(error)),
+        };
+        let (_, is_leader) = self.node.state();
+        if let Some(outcome) = self.replica.cached_reply(session, seq, &command, is_leader) {
+            if matches!(outcome, ApplyOutcome::Refused(_)) && self.observer.is_some() {
+                self.observe_refusal(&LogCommand::Operate { session, seq, command });
+            }
+            self.respond(&request, self.response(&outcome));
+        } else if self.admit(OperationKey::Operate(session, seq), &request, info) {
+            // Such a request has the encoding of its `LogCommand`. The log gets a copy, because the
+            // body keeps the whole buffer of its connection.
+            let command = Bytes::copy_from_slice(&request.body);
+            self.submit(OperationKey::Operate(session, seq), request, command);
+        }
+    }
+
     fn submit_idempotent(&mut self, request: labrpc::Request, command: M::Command) {
-        if !M::is_idempotent(&command) {
+        let info = match M::admit(&command) {
+            Ok(info) => info,
+            Err(error) => return self.respond(&request, Response::TooLarge(error)),
+        };
+        if !info.is_idempotent {
             self.respond(&request, Response::Malformed);
-        } else if let Err(error) = M::check_size(&command) {
-            self.respond(&request, Response::TooLarge(error));
         } else {
             // Equal idempotent commands share one log entry, whichever clients sent them.
             let bytes = labgob::encode(&command).expect("the command was decoded from a request");

@@ -8,14 +8,13 @@
 mod scan;
 
 pub use self::scan::{ScanCursor, Scanned};
-use super::machine::ShardKvMachine;
-use super::operation::{GroupAnswer, GroupQuery, GroupReply, GroupStatus};
+use super::machine::ShardKv;
+use super::operation::{GroupAnswer, GroupCommand, GroupQuery, GroupReply, GroupStatus};
 use super::server_config::KINDS;
 use super::shard::Executed;
-use super::store::write::GroupWrite;
-use crate::compat::commands::to_query;
 use crate::kvraft;
-use crate::kvraft::store::write::{KvWrite, check_batch, first_key};
+use crate::kvraft::clerk::check_conditions;
+use crate::kvraft::store::limits::{check_batch, first_key};
 use crate::rsm::clerk::{MAX_BACKOFF_FACTOR, out_of_space};
 use crate::rsm::{
     self, Consistency, Failure, ReplicaAnswer, Request, Response, RetryPolicy, SessionId,
@@ -23,7 +22,6 @@ use crate::rsm::{
 };
 use crate::shardmaster::{self, ConfigNum, GroupId, ShardConfig, ShardId, ShardMaster, shard_of};
 use bytes::Bytes;
-use kvapi::Transaction;
 use kvapi::{ChangePage, Txn, TxnReply};
 use labrpc::{Env, Event, Index, NodeId, Time};
 use std::collections::BTreeMap;
@@ -70,7 +68,7 @@ pub struct Clerk {
     /// that no longer serves the shard, so the next one first reads the configuration.
     config_is_doubtful: bool,
     /// A clerk for each contacted group, with the servers that it was created for.
-    groups: BTreeMap<GroupId, (Vec<NodeId>, rsm::ServiceClerk<ShardKvMachine>)>,
+    groups: BTreeMap<GroupId, (Vec<NodeId>, rsm::ServiceClerk<ShardKv>)>,
     /// See [`Clerk::avoid`].
     silent: Vec<NodeId>,
     session: Option<SessionId>,
@@ -128,7 +126,7 @@ impl Clerk {
         &mut self,
         command: kvraft::KvCommand,
     ) -> Result<(LogPosition, kvraft::KvReply), Failure> {
-        self.run_write(command.into(), None).await
+        self.run_write(command, None).await
     }
 
     /// Like [`Clerk::command`], but does not execute the command if another clerk has executed it
@@ -140,24 +138,21 @@ impl Clerk {
         token: impl Into<Bytes>,
         command: kvraft::KvCommand,
     ) -> Result<(LogPosition, kvraft::KvReply), Failure> {
-        self.run_write(command.into(), Some(token.into())).await
+        self.run_write(command, Some(token.into())).await
     }
 
-    /// [`Clerk::command`] or [`Clerk::command_once`], for any operations.
-    #[doc(hidden)]
-    /// Like [`Clerk::command`] or [`Clerk::command_once`], but takes a command in its internal
-    /// form.
+    /// [`Clerk::command_once`] if there is a token, and otherwise [`Clerk::command`].
     pub async fn run_write(
         &mut self,
-        command: KvWrite,
+        command: kvraft::KvCommand,
         token: Option<Bytes>,
     ) -> Result<(LogPosition, kvraft::KvReply), Failure> {
         let key = command.key().clone();
         let command = match token {
-            None => GroupWrite::Client(command),
-            Some(token) => GroupWrite::ClientOnce { token, command },
+            None => GroupCommand::Client(command),
+            Some(token) => GroupCommand::ClientOnce { token, command },
         };
-        ShardKvMachine::check_size(&command)?;
+        ShardKv::admit(&command)?;
         let deadline = self.env.now() + self.retry_policy.deadline;
         let target = || Target::Key(key.clone());
         if self.was_refused
@@ -173,13 +168,12 @@ impl Clerk {
         self.seq += 1;
         let request = Request::Operate { session, seq: self.seq, command };
         let mut answer = self.request(target(), &request, deadline).await?;
-        if let Some((cancel, refusal)) =
-            out_of_space::cancellation::<ShardKvMachine>(&request, &answer.1)
+        if let Some((cancel, refusal)) = out_of_space::cancellation::<ShardKv>(&request, &answer.1)
         {
             self.was_refused = true;
             let cancelled = Box::pin(self.request(target(), &cancel, deadline)).await;
             let (group, response) = cancelled.or(Err(Failure::Unknown))?;
-            answer = (group, out_of_space::outcome::<ShardKvMachine>(response, refusal));
+            answer = (group, out_of_space::outcome::<ShardKv>(response, refusal));
         }
         match answer {
             (_, Response::Done { index, reply: GroupReply::Done(Executed { group, reply }) }) => {
@@ -273,24 +267,15 @@ impl Clerk {
         &mut self,
         batch: Vec<Txn>,
     ) -> Result<(LogPosition, Vec<TxnReply>), Failure> {
-        self.run_batch(batch.into_iter().map(Transaction::from).collect()).await
-    }
-
-    /// Like [`Clerk::transact`], for any operations.
-    #[doc(hidden)]
-    /// Like [`Clerk::transact`], but takes transactions in their internal form.
-    pub async fn run_batch(
-        &mut self,
-        batch: Vec<Transaction>,
-    ) -> Result<(LogPosition, Vec<TxnReply>), Failure> {
-        if batch.iter().all(Transaction::is_read_only) {
+        check_conditions(&batch)?;
+        if batch.iter().all(Txn::is_read_only) {
             check_batch(&batch)?;
             let target = Target::Key(first_key(&batch).clone());
-            let (position, answer) = self.query(target, GroupQuery::Batch(to_query(batch))).await?;
+            let (position, answer) = self.query(target, GroupQuery::Batch(batch)).await?;
             let kvraft::KvAnswer::Batch(replies) = answer else { return Err(Failure::Unknown) };
             return Ok((position, replies));
         }
-        match self.run_write(KvWrite::Batch(batch), None).await? {
+        match self.run_write(kvraft::KvCommand::Batch(batch), None).await? {
             (position, kvraft::KvReply::Batch(replies)) => Ok((position, replies)),
             _ => Err(Failure::Unknown),
         }
@@ -333,12 +318,8 @@ impl Clerk {
     /// # Panics
     /// If `servers` is empty.
     pub async fn status(&mut self, servers: Vec<NodeId>) -> Result<GroupStatus, Failure> {
-        let mut clerk = rsm::ServiceClerk::<ShardKvMachine>::new(
-            self.env.clone(),
-            servers,
-            KINDS,
-            self.retry_policy,
-        );
+        let mut clerk =
+            rsm::ServiceClerk::<ShardKv>::new(self.env.clone(), servers, KINDS, self.retry_policy);
         match clerk.query(GroupQuery::Status).await? {
             (_, GroupAnswer::Status(status)) => Ok(status),
             _ => Err(Failure::Unknown),
@@ -390,7 +371,7 @@ impl Clerk {
     async fn request(
         &mut self,
         target: Target,
-        request: &Request<GroupWrite, GroupQuery>,
+        request: &Request<GroupCommand, GroupQuery>,
         deadline: Time,
     ) -> Result<(GroupId, GroupResponse), Failure> {
         // A large page may finish arriving after the deadline, because the caller of a scan cannot
@@ -521,7 +502,7 @@ impl Clerk {
     fn route(
         &mut self,
         target: &Target,
-    ) -> Option<(GroupId, &mut rsm::ServiceClerk<ShardKvMachine>, u32)> {
+    ) -> Option<(GroupId, &mut rsm::ServiceClerk<ShardKv>, u32)> {
         let config = self.older.as_ref().or(self.config.as_ref())?;
         let shard = match target {
             Target::Key(key) => shard_of(key, config.shards.len() as u32),

@@ -1,54 +1,56 @@
 //! Dispatches each committed command. A client's command goes to `serving.rs`, and the steps of a
-//! migration go to `handoff.rs`. [`GroupWrite`] is the internal form of [`super::GroupCommand`].
+//! migration go to `handoff.rs`.
 
 use super::bugs::bug;
 use super::machine::ShardKv;
-use super::operation::GroupReply;
-use super::store::write::GroupWrite;
+use super::operation::{GroupCommand, GroupReply};
+use crate::rsm::machine::OwnSessions;
 use crate::rsm::sessions::{ApplyOutcome, SessionId};
-use crate::rsm::writes::AppliesWrites;
 use labrpc::Index;
 
-impl AppliesWrites for ShardKv {
-    type Write = GroupWrite;
-
-    fn apply_write(&mut self, command: &GroupWrite) -> GroupReply {
+impl ShardKv {
+    /// Executes one of the group's own commands.
+    pub(super) fn apply_own(&mut self, command: &GroupCommand) -> GroupReply {
         match command {
-            // A client's command needs a session and goes through `apply_write_once`.
-            GroupWrite::Client(_) | GroupWrite::ClientOnce { .. } => GroupReply::Changed(false),
-            GroupWrite::AdoptConfig(config) => GroupReply::Changed(self.adopt(config)),
-            GroupWrite::InstallPiece { shard, config, offset, total, piece } => {
+            // A client's command needs a session and goes through `apply_once`.
+            GroupCommand::Client(_) | GroupCommand::ClientOnce { .. } => GroupReply::Changed(false),
+            GroupCommand::AdoptConfig(config) => GroupReply::Changed(self.adopt(config)),
+            GroupCommand::InstallPiece { shard, config, offset, total, piece } => {
                 GroupReply::Changed(self.install(*shard, *config, *offset, *total, piece))
             }
-            GroupWrite::DeleteFrozenCopy { shard, config } => self.delete(*shard, *config),
-            GroupWrite::ConfirmDeletion { shard, config } => {
+            GroupCommand::DeleteFrozenCopy { shard, config } => self.delete(*shard, *config),
+            GroupCommand::ConfirmDeletion { shard, config } => {
                 GroupReply::Changed(self.awaiting_delete.remove(&(*shard, *config)).is_some())
             }
-            GroupWrite::Ticks(ticks) => {
+            GroupCommand::Ticks(ticks) => {
                 self.tick(ticks);
                 GroupReply::Changed(true)
             }
         }
     }
+}
 
-    fn apply_write_once(
+impl OwnSessions<ShardKv> for ShardKv {
+    fn apply_once(
         &mut self,
         index: Index,
-        by: (SessionId, u64),
-        command: &GroupWrite,
+        session: SessionId,
+        seq: u64,
+        command: &GroupCommand,
     ) -> ApplyOutcome<GroupReply> {
         let Some((command, token)) = command.of_client() else {
             // Clients must not send the group's own commands.
             return ApplyOutcome::Refused(GroupReply::Changed(false));
         };
         bug!(self, TokenIgnored => let token = None);
-        self.execute(index, by, command, token)
+        self.execute(index, (session, seq), command, token)
     }
 
-    fn cached_outcome(
+    fn cached_reply(
         &self,
-        (session, seq): (SessionId, u64),
-        command: &GroupWrite,
+        session: SessionId,
+        seq: u64,
+        command: &GroupCommand,
         is_leader: bool,
     ) -> Option<ApplyOutcome<GroupReply>> {
         let Some((command, _)) = command.of_client() else {

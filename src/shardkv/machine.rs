@@ -14,22 +14,16 @@ use super::settings::GroupSettings;
 use super::shard::{Shard, ShardSource};
 use super::store::digest_table::DigestTable;
 use super::store::moving::{Frozen, Incoming};
-use super::store::write::GroupWrite;
-use crate::compat::commands::{of_query, released_cancellation};
+use super::store::receipts::MAX_TOKEN;
 use crate::engine::table::AnyTable;
 use crate::kvraft::operation as kv;
 use crate::kvraft::store::expiry::ClockStatus;
+use crate::kvraft::store::limits::within;
 use crate::rsm::digest;
-use crate::rsm::machine::{Malformed, StateMachine, TooLarge};
-use crate::rsm::sessions::{ApplyOutcome, SessionId};
-use crate::rsm::writes::{AppliesWrites, LoggedWrite, WithWrites};
+use crate::rsm::machine::{CommandInfo, Malformed, OwnSessions, StateMachine, Tables, TooLarge};
 use crate::shardmaster::types::{ConfigNum, GroupId, ShardConfig, ShardId, shard_of};
 use labrpc::{Event, Index, Tuning};
 use std::collections::BTreeMap;
-
-/// The state machine that a server runs. It decodes log entries as `GroupWrite`, the internal form
-/// of [`GroupCommand`].
-pub type ShardKvMachine = WithWrites<ShardKv>;
 
 /// The state of a group.
 #[derive(Clone, Debug)]
@@ -146,8 +140,6 @@ impl StateMachine for ShardKv {
     type Query = GroupQuery;
     type Answer = GroupAnswer;
 
-    const MANAGES_SESSIONS: bool = true;
-
     fn new(settings: &GroupSettings) -> ShardKv {
         let current = ShardConfig::first(settings.shards);
         ShardKv {
@@ -171,31 +163,11 @@ impl StateMachine for ShardKv {
     }
 
     fn apply(&mut self, _: Index, command: &GroupCommand) -> GroupReply {
-        self.apply_write(&command.clone().into())
+        self.apply_own(command)
     }
 
-    fn apply_once(
-        &mut self,
-        index: Index,
-        session: SessionId,
-        seq: u64,
-        command: &GroupCommand,
-    ) -> ApplyOutcome<GroupReply> {
-        self.apply_write_once(index, (session, seq), &command.clone().into())
-    }
-
-    fn cached_reply(
-        &self,
-        session: SessionId,
-        seq: u64,
-        command: &GroupCommand,
-        is_leader: bool,
-    ) -> Option<ApplyOutcome<GroupReply>> {
-        self.cached_outcome((session, seq), &command.clone().into(), is_leader)
-    }
-
-    fn is_idempotent(command: &GroupCommand) -> bool {
-        GroupWrite::from(command.clone()).is_idempotent()
+    fn sessions(&mut self) -> Option<&mut dyn OwnSessions<ShardKv>> {
+        Some(self)
     }
 
     fn take_events(&mut self) -> Vec<Event> {
@@ -219,7 +191,7 @@ impl StateMachine for ShardKv {
                 let after = after.clone();
                 self.read(*shard, &kv::KvQuery::ScanAfter { prefix, after, limit: *limit })
             }
-            GroupQuery::Batch(batch) => self.read_batch(&of_query(batch)),
+            GroupQuery::Batch(batch) => self.read_batch(batch),
             GroupQuery::Changes { shard, prefix, after } => {
                 self.read(*shard, &kv::KvQuery::Changes { prefix: prefix.clone(), after: *after })
             }
@@ -250,6 +222,45 @@ impl StateMachine for ShardKv {
         ShardKv::read_snapshot(settings, bytes)
     }
 
+    fn tables(&mut self) -> Option<&mut dyn Tables> {
+        Some(self)
+    }
+
+    fn digest(&self) -> u64 {
+        let tables = [
+            self.incoming.digest(),
+            self.frozen.digest(),
+            self.unassigned.digest(),
+            self.awaiting_delete.digest(),
+            self.current_digest,
+        ];
+        tables.into_iter().fold(self.owned.digest(), digest::mix)
+    }
+
+    fn cancellation(command: &GroupCommand) -> Option<GroupCommand> {
+        let (command, _) = command.of_client()?;
+        Some(GroupCommand::Client(kv::KvCommand::Cancel { key: command.key().clone() }))
+    }
+
+    fn is_cancelled(reply: &GroupReply) -> bool {
+        matches!(reply, GroupReply::Done(executed) if executed.reply.is_cancelled())
+    }
+
+    fn admit(command: &GroupCommand) -> Result<CommandInfo, TooLarge> {
+        if let Some((command, token)) = command.of_client() {
+            token.map_or(Ok(()), |token| within(token, MAX_TOKEN))?;
+            // `execute` refuses a tick, with a reply.
+            return Ok(CommandInfo { is_internal: false, ..command.admit()? });
+        }
+        Ok(CommandInfo {
+            is_idempotent: matches!(command, GroupCommand::DeleteFrozenCopy { .. }),
+            adds_data: matches!(command, GroupCommand::InstallPiece { .. }),
+            ..CommandInfo::default()
+        })
+    }
+}
+
+impl Tables for ShardKv {
     fn visit_tables(&mut self, visit: &mut dyn FnMut(&mut dyn AnyTable)) {
         let incoming = self.incoming.values_mut().filter_map(|it| it.content.as_mut());
         let frozen = self.frozen.values_mut().map(|frozen| &mut frozen.content);
@@ -264,41 +275,9 @@ impl StateMachine for ShardKv {
         shards.try_for_each(|shard| shard.kv.verify_tables())
     }
 
-    fn digest(&self) -> u64 {
-        let tables = [
-            self.incoming.digest(),
-            self.frozen.digest(),
-            self.unassigned.digest(),
-            self.awaiting_delete.digest(),
-            self.current_digest,
-        ];
-        tables.into_iter().fold(self.owned.digest(), digest::mix)
-    }
-
-    fn generated_bytes(command: &GroupCommand) -> u64 {
-        GroupWrite::from(command.clone()).generated_bytes()
-    }
-
-    fn adds_data(command: &GroupCommand) -> bool {
-        GroupWrite::from(command.clone()).adds_data()
-    }
-
     fn part_sizes(&self) -> Vec<(u32, u64)> {
         self.owned()
             .map(|(shard, it)| (shard.0, it.kv.size_of_rows() + it.kv.size_of_changes()))
             .collect()
-    }
-
-    fn cancellation(command: &GroupCommand) -> Option<GroupCommand> {
-        let (command, _) = command.of_client()?;
-        Some(GroupCommand::Client(released_cancellation(command.key())))
-    }
-
-    fn is_cancelled(reply: &GroupReply) -> bool {
-        matches!(reply, GroupReply::Done(executed) if executed.reply.is_cancelled())
-    }
-
-    fn check_size(command: &GroupCommand) -> Result<(), TooLarge> {
-        GroupWrite::from(command.clone()).check_size()
     }
 }

@@ -1,13 +1,12 @@
 //! The configuration of a group's server.
 
 use super::bugs::Bug;
-use super::machine::{ShardKv, ShardKvMachine};
+use super::machine::ShardKv;
 use super::migration::reconciler::GroupReconciler;
 use super::migration::{Migration, Timing};
 use super::settings::GroupSettings;
 use crate::kvraft::store::ticker::Ticker;
 use crate::raft::{self, DriverOptions};
-use crate::rsm::server::parts::{Booting, boot_with_writes};
 use crate::rsm::{self, Kinds, Malformed, Replica, ServerConfig, ServerParts};
 use crate::shardmaster::types::GroupId;
 use labrpc::{Env, Kind};
@@ -68,10 +67,6 @@ impl ServerConfig for GroupConfig {
         let reconciler = GroupReconciler { migration, ticker: Ticker::new(env.clone(), service) };
         ServerParts { raft, options, service, settings, reconciler: Some(Box::new(reconciler)) }
     }
-
-    fn boot_server(self, env: Env, observer: Option<rsm::Observer>) -> Booting {
-        boot_with_writes(self.into_parts(&env), env, observer)
-    }
 }
 
 /// The digest of the state in a snapshot, as in [`rsm::Observation`].
@@ -79,7 +74,7 @@ impl ServerConfig for GroupConfig {
 /// # Errors
 /// [`Malformed`] if the content is not a snapshot of a group.
 pub fn digest_of_snapshot(content: &[u8]) -> Result<u64, Malformed> {
-    Replica::<ShardKvMachine>::digest_of_snapshot(content)
+    Replica::<ShardKv>::digest_of_snapshot(content)
 }
 
 #[cfg(test)]

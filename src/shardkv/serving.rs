@@ -8,13 +8,13 @@ use super::machine::ShardKv;
 use super::operation::{GroupAnswer, GroupReply};
 use super::shard::Shard;
 use crate::kvraft::operation as kv;
-use crate::kvraft::store::write::{KvWrite, first_key};
+use crate::kvraft::store::limits::first_key;
 use crate::rsm::config::ServiceConfig;
 use crate::rsm::machine::StateMachine;
 use crate::rsm::sessions::{ApplyOutcome, SessionId};
 use crate::shardmaster::types::ShardId;
 use bytes::Bytes;
-use kvapi::Transaction;
+use kvapi::Txn;
 use labrpc::Index;
 
 impl ShardKv {
@@ -47,16 +47,16 @@ impl ShardKv {
         &mut self,
         index: Index,
         by: (SessionId, u64),
-        command: &KvWrite,
+        command: &kv::KvCommand,
         token: Option<&Bytes>,
     ) -> ApplyOutcome<GroupReply> {
         let shard = self.shard_of(command.key());
         match command {
-            KvWrite::Batch(batch) if !self.is_within(shard, batch) => {
+            kv::KvCommand::Batch(batch) if !self.is_within(shard, batch) => {
                 return ApplyOutcome::Refused(GroupReply::CrossShard);
             }
             // Only the leader may advance the clock.
-            KvWrite::Tick(_) => return ApplyOutcome::Refused(GroupReply::Changed(false)),
+            kv::KvCommand::Tick(_) => return ApplyOutcome::Refused(GroupReply::Changed(false)),
             _ => {}
         }
         bug!(self, WriteRevivesDeletedShard => self.revive(shard));
@@ -68,7 +68,7 @@ impl ShardKv {
         let max_sessions = self.config.sessions;
         let events = &mut self.events;
         let outcome = self.owned.change(&shard, |owned| {
-            let outcome = owned.execute_once(at, by, max_sessions, command, token);
+            let outcome = owned.apply_once(at, by, max_sessions, command, token);
             events.extend(owned.take_events(shard));
             outcome
         });
@@ -92,7 +92,7 @@ impl ShardKv {
         }
     }
 
-    pub(super) fn read_batch(&self, batch: &[Transaction]) -> GroupAnswer {
+    pub(super) fn read_batch(&self, batch: &[Txn]) -> GroupAnswer {
         let shard = self.shard_of(first_key(batch));
         match (self.refusal(shard), self.owned.rows().get(&shard)) {
             _ if !self.is_within(shard, batch) => GroupAnswer::CrossShard,
@@ -103,7 +103,7 @@ impl ShardKv {
         }
     }
 
-    fn is_within(&self, shard: ShardId, batch: &[Transaction]) -> bool {
-        batch.iter().flat_map(Transaction::keys).all(|key| self.shard_of(key) == shard)
+    fn is_within(&self, shard: ShardId, batch: &[Txn]) -> bool {
+        batch.iter().flat_map(Txn::keys).all(|key| self.shard_of(key) == shard)
     }
 }

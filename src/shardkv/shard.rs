@@ -18,13 +18,11 @@ use crate::engine::stream::Encoder;
 use crate::engine::types::TableId;
 use crate::kvraft::machine::Kv;
 use crate::kvraft::operation::{KvCommand, KvReply};
-use crate::kvraft::store::write::KvWrite;
 use crate::rsm::config::ServiceConfig;
 use crate::rsm::digest;
 use crate::rsm::machine::{Malformed, StateMachine};
 use crate::rsm::sessions::{ApplyOutcome, DedupResult, SessionId, Sessions};
 use crate::rsm::snapshot_codec as codec;
-use crate::rsm::writes::AppliesWrites;
 use crate::shardmaster::types::{ConfigNum, GroupId, ShardId};
 use bytes::Bytes;
 use labrpc::{Event, Index, NodeId, Tuning};
@@ -77,22 +75,10 @@ impl Shard {
     /// executed it. `max_sessions` limits the sessions of this shard.
     pub fn apply_once(
         &mut self,
-        at: (GroupId, Index),
-        by: (SessionId, u64),
-        max_sessions: u64,
-        command: &KvCommand,
-        token: Option<&Bytes>,
-    ) -> ApplyOutcome<Executed> {
-        self.execute_once(at, by, max_sessions, &command.clone().into(), token)
-    }
-
-    /// Like [`Shard::apply_once`], but takes a command in its internal form.
-    pub(super) fn execute_once(
-        &mut self,
         (group, index): (GroupId, Index),
         (id, seq): (SessionId, u64),
         max_sessions: u64,
-        command: &KvWrite,
+        command: &KvCommand,
         token: Option<&Bytes>,
     ) -> ApplyOutcome<Executed> {
         match self.sessions.check(index, id, seq) {
@@ -102,15 +88,13 @@ impl Shard {
             DedupResult::Stale => return ApplyOutcome::Stale,
             DedupResult::Expired => return ApplyOutcome::Expired,
         }
-        if let Some((at, executed)) =
-            token.and_then(|token| self.receipts.find_write(token, command))
-        {
+        if let Some((at, executed)) = token.and_then(|token| self.receipts.find(token, command)) {
             self.sessions.record(at, id, seq, executed.clone());
             return ApplyOutcome::Repeated(at, executed);
         }
-        let executed = Executed { group, reply: self.kv.apply_write(command) };
+        let executed = Executed { group, reply: self.kv.apply(index, command) };
         if let Some(token) = token {
-            self.receipts.record_write(token, command, index, &executed);
+            self.receipts.record(token, command, index, &executed);
         }
         self.sessions.record(index, id, seq, executed.clone());
         ApplyOutcome::Executed(index, executed)

@@ -1,10 +1,10 @@
 //! The client of the shard controller.
 
+use super::incarnation;
 use super::machine::ShardMaster;
 use super::operation::{MasterCommand, MasterQuery, MasterReply};
 use super::server_config::KINDS;
 use super::types::{ConfigNum, GroupId, ShardConfig, ShardId};
-use crate::compat::incarnation;
 use crate::rsm::{self, Failure, Request, Response, RetryPolicy};
 use labrpc::{Env, Index, NodeId, Time};
 

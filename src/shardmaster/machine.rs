@@ -5,12 +5,12 @@
 
 use super::bugs::{self, bug};
 use super::history::History;
+use super::incarnation;
 use super::operation::{MAX_GROUPS, MasterCommand, MasterQuery, MasterReply, Refusal};
 use super::rebalance::rebalance;
 use super::settings::MasterSettings;
 use super::types::{GroupId, ShardConfig, ShardId};
-use crate::compat::incarnation;
-use crate::rsm::machine::{Malformed, StateMachine, TooLarge};
+use crate::rsm::machine::{CommandInfo, Malformed, StateMachine, TooLarge};
 use labrpc::{Index, NodeId, Tuning};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -140,7 +140,7 @@ impl StateMachine for ShardMaster {
         self.history.digest()
     }
 
-    fn check_size(command: &MasterCommand) -> Result<(), TooLarge> {
-        command.check()
+    fn admit(command: &MasterCommand) -> Result<CommandInfo, TooLarge> {
+        command.check().map(|()| CommandInfo::default())
     }
 }

@@ -32,6 +32,7 @@
 pub(crate) mod bugs;
 mod clerk;
 mod history;
+mod incarnation;
 #[cfg(feature = "sim")]
 pub mod lab;
 pub(crate) mod machine;

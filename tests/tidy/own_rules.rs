@@ -21,7 +21,7 @@ const STORES: [&str; 4] = ["src/", "lib/kvapi/src/", "lib/protocols/src/", "serv
 /// Tells the checks the shard of a key, by their own rule.
 const ADAPTER: &str = "src/shardkv/lab/mod.rs";
 /// Prints a transaction, and decides nothing.
-const TEXT: &str = "transaction_text";
+const TEXT: &str = "txn_text";
 /// Methods that other types have too. They count only on these receivers.
 const COMMON: [(&str, &str); 6] = [
     ("keys", "txn"),

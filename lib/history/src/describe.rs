@@ -1,55 +1,43 @@
 //! Describes operations for reports and HTML pages.
 
-use crate::call::KvCall;
-use crate::txn::transaction_text;
-use crate::view::OperationView;
-use crate::{Expect, Operation, Outcome, Reply, Value, quoted, txn_reply_text};
+use crate::txn::txn_text;
+use crate::{Call, Expect, Operation, Outcome, Reply, Value, quoted, txn_reply_text};
 
 /// Describes an operation in one line: the client, the request, the reply, and the numbers of the
 /// events at which the operation began and ended.
 pub fn describe(operation: &Operation) -> String {
-    operation_line(operation.into())
-}
-
-/// Like [`describe`], for any operations.
-pub fn operation_line(operation: OperationView<'_>) -> String {
     let returned = operation.returned().map_or("never".into(), |at| format!("#{}", at.nth));
     format!(
         "client {}: {}  [#{} to {returned}]",
         operation.process,
-        operation_text(operation),
+        request_and_reply(operation),
         operation.invoked.nth
     )
 }
 
 /// Describes the request and the reply of an operation.
 pub fn request_and_reply(operation: &Operation) -> String {
-    operation_text(operation.into())
-}
-
-/// Like [`request_and_reply`], for any operations.
-pub fn operation_text(operation: OperationView<'_>) -> String {
     let value =
         |value: &Option<Value>| value.as_ref().map_or("nothing".into(), |value| quoted(value));
-    let call = match &operation.to_call() {
-        KvCall::Get { key } => format!("get {}", quoted(key)),
-        KvCall::Put { key, value } => format!("put {} {}", quoted(key), quoted(value)),
-        KvCall::Append { key, value } => format!("append {} {}", quoted(key), quoted(value)),
-        KvCall::Delete { key } => format!("delete {}", quoted(key)),
-        KvCall::Cas { key, expect: Expect::Value(expect), value: new } => {
+    let call = match &operation.call {
+        Call::Get { key } => format!("get {}", quoted(key)),
+        Call::Put { key, value } => format!("put {} {}", quoted(key), quoted(value)),
+        Call::Append { key, value } => format!("append {} {}", quoted(key), quoted(value)),
+        Call::Delete { key } => format!("delete {}", quoted(key)),
+        Call::Cas { key, expect: Expect::Value(expect), value: new } => {
             format!("cas {} from {} to {}", quoted(key), value(expect), quoted(new))
         }
-        KvCall::Cas { key, expect: Expect::Version(expect), value } => {
+        Call::Cas { key, expect: Expect::Version(expect), value } => {
             format!("cas {} from version {expect} to {}", quoted(key), quoted(value))
         }
-        KvCall::Cas { key, expect: Expect::Present, value } => {
+        Call::Cas { key, expect: Expect::Present, value } => {
             format!("cas {} from any value to {}", quoted(key), quoted(value))
         }
-        KvCall::Scan { prefix, limit, after } => {
+        Call::Scan { prefix, limit, after } => {
             let after = after.as_ref().map(|key| format!(" after {}", quoted(key)));
             format!("scan {}{} at most {limit}", quoted(prefix), after.unwrap_or_default())
         }
-        KvCall::Txn(txn) => transaction_text(txn),
+        Call::Txn(txn) => txn_text(txn),
     };
     let at_version =
         |version: u64| if version == 0 { String::new() } else { format!(" at version {version}") };

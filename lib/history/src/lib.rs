@@ -17,7 +17,6 @@
 //! assert_eq!(history.to_lines().lines().count(), 2);
 //! ```
 
-mod call;
 mod compat;
 mod describe;
 mod edn;
@@ -29,7 +28,6 @@ mod rules;
 mod txn;
 mod txn_json;
 mod version;
-mod view;
 mod write;
 
 pub use describe::{describe, request_and_reply};
@@ -38,25 +36,23 @@ pub use recorder::{OperationError, Recorder};
 pub use txn::{ReportedKey, txn_reply_text, txn_text};
 pub use write::text as json_text;
 
-pub use call::KvCall;
-pub use describe::{operation_line, operation_text};
 pub use escape::escaped;
-pub use file::builder::read_file;
 pub use rules::{
     ClearedStore, MAX_BATCH_BYTES, MAX_KEY, MAX_TICK, MAX_TTL_MILLIS, MAX_VALUE, add_decimals,
     charged_bytes, cleared_store, keys_of, only_reads, plain_op, shard_of_key, written_bytes,
 };
-pub use txn::transaction_text;
-pub use view::{HistoryView, OperationView, TxnTable};
 
 use bytes::Bytes;
-use kvapi::{OpKind, Txn, TxnReply};
+use kvapi::{Txn, TxnReply};
 use std::fmt;
 
 /// A key of the store under test.
 pub type Key = Bytes;
 /// A value of the store under test.
 pub type Value = Bytes;
+
+/// The key of a transaction without keys.
+static NO_KEY: Key = Key::new();
 
 /// The position and time of an event.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug)]
@@ -112,7 +108,7 @@ impl Call {
             | Call::Delete { key }
             | Call::Cas { key, .. }
             | Call::Scan { prefix: key, .. } => key,
-            Call::Txn(_) => self.keys().next().unwrap_or(&call::NO_KEY),
+            Call::Txn(_) => self.keys().next().unwrap_or(&NO_KEY),
         }
     }
 
@@ -122,17 +118,27 @@ impl Call {
             Call::Txn(txn) => (None, Some(txn)),
             call => (Some(call.key()), None),
         };
-        let ops = txn.into_iter().flat_map(|txn| &txn.ops).map(|op| &op.key);
-        let guards = txn.into_iter().flat_map(|txn| &txn.guards).map(|guard| &guard.key);
-        single.into_iter().chain(ops).chain(guards)
+        single.into_iter().chain(txn.into_iter().flat_map(rules::keys_of))
     }
 
     /// Whether the call changes no key, whatever its reply is.
     pub fn is_read(&self) -> bool {
         match self {
-            Call::Txn(txn) => txn.ops.iter().all(|op| op.kind == OpKind::Read),
+            Call::Txn(txn) => rules::only_reads(txn),
             call => matches!(call, Call::Get { .. } | Call::Scan { .. }),
         }
+    }
+
+    /// The transaction; `None` for any other call.
+    pub fn txn(&self) -> Option<&Txn> {
+        if let Call::Txn(txn) = self { Some(txn) } else { None }
+    }
+
+    /// Whether the call is a transaction on the keys of several shards.
+    pub fn spans_shards(&self, shard_of: impl Fn(&Key) -> Option<u32>) -> bool {
+        let Call::Txn(txn) = self else { return false };
+        let mut shards = rules::keys_of(txn).map(shard_of);
+        shards.next().is_some_and(|first| shards.any(|shard| shard != first))
     }
 }
 
@@ -249,6 +255,14 @@ impl History {
     /// An empty history.
     pub fn new() -> History {
         History::default()
+    }
+
+    /// The operation with this id.
+    ///
+    /// # Panics
+    /// If `op` is not an operation of this history.
+    pub fn operation(&self, op: OpId) -> &Operation {
+        &self.operations[op.0]
     }
 
     /// Adds an operation when a client invokes it. Its outcome is unknown until [`History::ret`].

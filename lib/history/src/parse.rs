@@ -1,11 +1,9 @@
 //! Reads the calls and replies of a history, with the vocabulary of Jepsen.
 //! `docs/reference/history-format.md` describes the format.
 
-use super::call::KvCall;
 use super::txn_json::{self, Fields};
-use super::view::OperationView;
 use super::write::name;
-use super::{Call, Expect, ProcessId, Reply, Value, quoted};
+use super::{Call, Expect, Operation, ProcessId, Reply, Value, quoted};
 use bytes::Bytes;
 use serde_json::{Map, Value as Json};
 
@@ -34,7 +32,7 @@ pub(super) fn call(
     entry: &Fields,
     model: ObjectModel,
     absent: Option<&Value>,
-) -> Result<KvCall, String> {
+) -> Result<Call, String> {
     let (f, kv) = (string(entry, "f")?, model == ObjectModel::Kv);
     let call = call_of_model(entry, f, kv)?;
     match absent {
@@ -48,14 +46,14 @@ pub(super) fn call(
 }
 
 /// Refuses a completion that belongs to another call.
-pub(super) fn check_completion(operation: OperationView<'_>, entry: &Fields) -> Result<(), String> {
+pub(super) fn check_completion(operation: &Operation, entry: &Fields) -> Result<(), String> {
     let (process, call) = (&operation.process, &operation.call);
     let f = string(entry, "f")?;
     if name(call) != canonical(f) {
         return Err(format!("process {process} invoked `{}`, not `{f}`", name(call)));
     }
     match entry.get("key").and_then(nullable) {
-        Some(key) if key != operation.key() => {
+        Some(key) if key != operation.call.key() => {
             Err(format!("process {process} invoked `{f}` with another key"))
         }
         _ => Ok(()),
@@ -73,17 +71,17 @@ pub(super) fn foreign_model(f: &str) -> Option<&'static str> {
     }
 }
 
-fn call_of_model(entry: &Fields, f: &str, kv: bool) -> Result<KvCall, String> {
+fn call_of_model(entry: &Fields, f: &str, kv: bool) -> Result<Call, String> {
     let key = entry.get("key").map_or(Bytes::new(), bytes);
     let value = || {
         entry.get("value").filter(|value| !value.is_null()).map(bytes).ok_or("`value` is missing")
     };
     Ok(match canonical(f) {
-        "get" => KvCall::Get { key },
-        "put" => KvCall::Put { key, value: value()? },
-        "append" if kv => KvCall::Append { key, value: value()? },
-        "delete" if kv => KvCall::Delete { key },
-        "txn" if kv => KvCall::Txn(txn_json::read_txn(entry)?),
+        "get" => Call::Get { key },
+        "put" => Call::Put { key, value: value()? },
+        "append" if kv => Call::Append { key, value: value()? },
+        "delete" if kv => Call::Delete { key },
+        "txn" if kv => Call::Txn(txn_json::read_txn(entry)?),
         "scan" if kv => {
             let limit = match entry.get("limit") {
                 None => u32::MAX,
@@ -93,7 +91,7 @@ fn call_of_model(entry: &Fields, f: &str, kv: bool) -> Result<KvCall, String> {
                     .ok_or("`limit` must be a whole number")?,
             };
             let after = entry.get("after").and_then(nullable);
-            KvCall::Scan { prefix: key, limit, after }
+            Call::Scan { prefix: key, limit, after }
         }
         "cas" => {
             let Some([expect, value]) =
@@ -101,7 +99,7 @@ fn call_of_model(entry: &Fields, f: &str, kv: bool) -> Result<KvCall, String> {
             else {
                 return Err("`value` of a cas must be [expected value, new value]".into());
             };
-            KvCall::Cas { key, expect: condition(expect, kv)?, value: bytes(value) }
+            Call::Cas { key, expect: condition(expect, kv)?, value: bytes(value) }
         }
         _ => {
             let valid = match kv {
@@ -234,11 +232,11 @@ pub(super) fn nanos(entry: &Map<String, Json>) -> Result<u64, String> {
 
 /// Whether the model of a key/value store cannot express this call if an absent key and a key with
 /// the value `absent` are the same state.
-fn is_unsupported(call: &KvCall, absent: &[u8]) -> bool {
+fn is_unsupported(call: &Call, absent: &[u8]) -> bool {
     match call {
-        KvCall::Append { value, .. } => value.is_empty() || !absent.is_empty(),
-        KvCall::Cas { expect: Expect::Version(_) | Expect::Present, .. } | KvCall::Txn(_) => true,
-        KvCall::Cas { value, .. } => value == absent,
+        Call::Append { value, .. } => value.is_empty() || !absent.is_empty(),
+        Call::Cas { expect: Expect::Version(_) | Expect::Present, .. } | Call::Txn(_) => true,
+        Call::Cas { value, .. } => value == absent,
         _ => false,
     }
 }

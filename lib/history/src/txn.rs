@@ -1,8 +1,9 @@
 //! Transactions in histories: results that reveal only a part of a key, and one line of text.
 
 use super::quoted;
-use kvapi::{Action, KeyOp, Transaction};
-use kvapi::{KeyInfo, OpResult, OpStatus, Precondition, Requirement, Ttl, TxnReply};
+use kvapi::{
+    KeyInfo, OpKind, OpResult, OpStatus, Precondition, Requirement, Ttl, Txn, TxnOp, TxnReply,
+};
 use std::fmt::Write;
 
 /// What a result says about the key before the operation.
@@ -63,12 +64,7 @@ impl ReportedKey {
 }
 
 /// A transaction in one line: `if "a" at revision 3: incr "a" by 1; set "b" "x" if absent`.
-pub fn txn_text(txn: &kvapi::Txn) -> String {
-    transaction_text(&txn.clone().into())
-}
-
-/// Like [`txn_text`], for any operations.
-pub fn transaction_text(txn: &Transaction) -> String {
+pub fn txn_text(txn: &Txn) -> String {
     let guards = txn
         .guards
         .iter()
@@ -79,36 +75,36 @@ pub fn transaction_text(txn: &Transaction) -> String {
     if guards.is_empty() { ops } else { format!("if {guards}: {ops}") }
 }
 
-fn op_text(op: &KeyOp) -> String {
+fn op_text(op: &TxnOp) -> String {
     let key = quoted(&op.key);
     let ttl_text = |ttl: Ttl| match ttl {
         Ttl::Keep => "keeping its ttl".into(),
         Ttl::Never => "without ttl".into(),
         Ttl::Millis(millis) => format!("with ttl {millis} ms"),
     };
-    let mut text = match op.action {
-        Action::Read => format!("{} {key}", if op.returns_value { "get" } else { "inspect" }),
-        Action::Set { ref value, flags, ttl } => {
+    let mut text = match op.kind {
+        OpKind::Read => format!("{} {key}", if op.returns_value { "get" } else { "inspect" }),
+        OpKind::Set { ref value, flags, ttl } => {
             let flags = if flags == 0 { String::new() } else { format!(" flags {flags}") };
             let ttl = if ttl == Ttl::Never { String::new() } else { format!(" {}", ttl_text(ttl)) };
             format!("set {key} {}{flags}{ttl}", quoted(value))
         }
-        Action::Append(ref value) => format!("append {key} {}", quoted(value)),
-        Action::Prepend(ref value) => format!("prepend {key} {}", quoted(value)),
-        Action::Delete => format!("delete {key}"),
-        Action::Touch(ttl) => format!("touch {key} {}", ttl_text(ttl)),
-        Action::Incr(by) => format!("incr {key} by {by}"),
-        Action::IncrUnsigned(by) => format!("incr unsigned {key} by {by}"),
-        Action::DecrUnsigned(by) => format!("decr unsigned {key} by {by}"),
-        Action::Require { ref test, next } => {
+        OpKind::Append(ref value) => format!("append {key} {}", quoted(value)),
+        OpKind::Prepend(ref value) => format!("prepend {key} {}", quoted(value)),
+        OpKind::Delete => format!("delete {key}"),
+        OpKind::Touch(ttl) => format!("touch {key} {}", ttl_text(ttl)),
+        OpKind::Incr(by) => format!("incr {key} by {by}"),
+        OpKind::IncrUnsigned(by) => format!("incr unsigned {key} by {by}"),
+        OpKind::DecrUnsigned(by) => format!("decr unsigned {key} by {by}"),
+        OpKind::Require { ref test, next } => {
             format!("skip {next} unless {key} {}", test_text(test))
         }
-        Action::SetRange { offset, ref bytes } => {
+        OpKind::SetRange { offset, ref bytes } => {
             format!("set {key} from byte {offset} to {}", quoted(bytes))
         }
-        Action::AddDecimal(ref amount) => format!("add {} to {key}", quoted(amount)),
-        Action::CopyPrevious => format!("copy that key to {key}"),
-        Action::Clear { .. } => format!("clear the store of {key}"),
+        OpKind::AddDecimal(ref amount) => format!("add {} to {key}", quoted(amount)),
+        OpKind::CopyPrevious => format!("copy that key to {key}"),
+        OpKind::Clear { .. } => format!("clear the store of {key}"),
     };
     let _ = match op.condition {
         Precondition::Always => Ok(()),
@@ -198,14 +194,14 @@ mod tests {
 
     #[test]
     fn a_transaction_and_its_reply_are_one_line_each() {
-        let set = Action::Set { value: "x".into(), flags: 0, ttl: Ttl::Millis(50) };
+        let set = OpKind::Set { value: "x".into(), flags: 0, ttl: Ttl::Millis(50) };
         let ops = vec![
-            KeyOp::new("a", Action::Incr(1)),
-            KeyOp::new("b", set).only_if(Precondition::Absent),
+            TxnOp::new("a", OpKind::Incr(1)),
+            TxnOp::new("b", set).only_if(Precondition::Absent),
         ];
-        let txn = Transaction { guards: vec![KeyGuard { key: "a".into(), revision: 4 }], ops };
+        let txn = Txn { guards: vec![KeyGuard { key: "a".into(), revision: 4 }], ops };
         assert_eq!(
-            transaction_text(&txn),
+            txn_text(&txn),
             r#"if "a" at revision 4: incr "a" by 1; set "b" "x" with ttl 50 ms if absent"#
         );
         let result =

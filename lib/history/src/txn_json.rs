@@ -4,8 +4,10 @@
 use super::ReportedKey;
 use super::parse::{bytes, nullable, string};
 use super::write::text;
-use kvapi::{Action, KeyOp, Transaction};
-use kvapi::{KeyGuard, KeyInfo, OpResult, OpStatus, Precondition, Requirement, Ttl, TxnReply};
+use kvapi::{
+    KeyGuard, KeyInfo, OpKind, OpResult, OpStatus, Precondition, Requirement, Ttl, Txn, TxnOp,
+    TxnReply,
+};
 use serde_json::{Map, Value as Json, json};
 use std::num::NonZeroU32;
 
@@ -22,17 +24,17 @@ const STATUSES: [(&str, OpStatus); 6] = [
 ];
 
 /// The `value` of an invocation.
-pub(super) fn write_ops(txn: &Transaction) -> Json {
+pub(super) fn write_ops(txn: &Txn) -> Json {
     txn.ops.iter().map(write_op).collect()
 }
 
 /// The field `guards`.
-pub(super) fn write_guards(txn: &Transaction) -> Json {
+pub(super) fn write_guards(txn: &Txn) -> Json {
     txn.guards.iter().map(|guard| json!([text(&guard.key), guard.revision])).collect()
 }
 
-fn write_op(op: &KeyOp) -> Json {
-    let mut json = write_action(&op.action);
+fn write_op(op: &TxnOp) -> Json {
+    let mut json = write_kind(&op.kind);
     match op.condition {
         Precondition::Always => {}
         Precondition::Absent => json["if"] = json!("absent"),
@@ -47,25 +49,25 @@ fn write_op(op: &KeyOp) -> Json {
     json
 }
 
-fn write_action(action: &Action) -> Json {
+fn write_kind(kind: &OpKind) -> Json {
     let write_ttl = |ttl: Ttl| match ttl {
         Ttl::Keep => json!("keep"),
         Ttl::Never => Json::Null,
         Ttl::Millis(millis) => json!(millis),
     };
-    match *action {
-        Action::Read => json!({"f": "read"}),
-        Action::Set { ref value, flags, ttl } => {
+    match *kind {
+        OpKind::Read => json!({"f": "read"}),
+        OpKind::Set { ref value, flags, ttl } => {
             json!({"f": "set", "value": text(value), "flags": flags, "ttl": write_ttl(ttl)})
         }
-        Action::Append(ref value) => json!({"f": "append", "value": text(value)}),
-        Action::Prepend(ref value) => json!({"f": "prepend", "value": text(value)}),
-        Action::Delete => json!({"f": "delete"}),
-        Action::Touch(ttl) => json!({"f": "touch", "ttl": write_ttl(ttl)}),
-        Action::Incr(by) => json!({"f": "incr", "value": by}),
-        Action::IncrUnsigned(by) => json!({"f": "incr-unsigned", "value": by}),
-        Action::DecrUnsigned(by) => json!({"f": "decr-unsigned", "value": by}),
-        Action::Require { ref test, next } => {
+        OpKind::Append(ref value) => json!({"f": "append", "value": text(value)}),
+        OpKind::Prepend(ref value) => json!({"f": "prepend", "value": text(value)}),
+        OpKind::Delete => json!({"f": "delete"}),
+        OpKind::Touch(ttl) => json!({"f": "touch", "ttl": write_ttl(ttl)}),
+        OpKind::Incr(by) => json!({"f": "incr", "value": by}),
+        OpKind::IncrUnsigned(by) => json!({"f": "incr-unsigned", "value": by}),
+        OpKind::DecrUnsigned(by) => json!({"f": "decr-unsigned", "value": by}),
+        OpKind::Require { ref test, next } => {
             let (test, value) = match test {
                 Requirement::Absent => ("absent", Json::Null),
                 Requirement::Present => ("present", Json::Null),
@@ -76,12 +78,12 @@ fn write_action(action: &Action) -> Json {
             };
             json!({"f": "require", "test": test, "value": value, "next": next})
         }
-        Action::SetRange { offset, ref bytes } => {
+        OpKind::SetRange { offset, ref bytes } => {
             json!({"f": "set-range", "offset": offset, "value": text(bytes)})
         }
-        Action::AddDecimal(ref amount) => json!({"f": "add-decimal", "value": text(amount)}),
-        Action::CopyPrevious => json!({"f": "copy-previous"}),
-        Action::Clear { shards, listed } => {
+        OpKind::AddDecimal(ref amount) => json!({"f": "add-decimal", "value": text(amount)}),
+        OpKind::CopyPrevious => json!({"f": "copy-previous"}),
+        OpKind::Clear { shards, listed } => {
             json!({"f": "clear", "shards": shards, "listed": listed})
         }
     }
@@ -124,7 +126,7 @@ fn write_result(result: &OpResult) -> Json {
 }
 
 /// Reads the transaction of an invocation.
-pub(super) fn read_txn(entry: &Fields) -> Result<Transaction, String> {
+pub(super) fn read_txn(entry: &Fields) -> Result<Txn, String> {
     let ops = entry.get("value").and_then(Json::as_array);
     let ops = read_each(ops.ok_or("`value` of a txn must be a list")?, "operation", read_op)?;
     let guard = |guard: &Json| match guard.as_array()?.as_slice() {
@@ -135,7 +137,7 @@ pub(super) fn read_txn(entry: &Fields) -> Result<Transaction, String> {
         None | Some(Json::Null) => Some(Vec::new()),
         Some(guards) => guards.as_array().and_then(|guards| guards.iter().map(guard).collect()),
     };
-    Ok(Transaction { guards: guards.ok_or("`guards` must be a list of [key, revision]")?, ops })
+    Ok(Txn { guards: guards.ok_or("`guards` must be a list of [key, revision]")?, ops })
 }
 
 /// Reads a list of objects. An error names the object as `what` with its number, counted from 1.
@@ -151,36 +153,36 @@ fn read_each<T>(
     list.iter().zip(1..).map(read_one).collect()
 }
 
-fn read_op(op: &Fields) -> Result<KeyOp, String> {
-    let action = read_action(op)?;
-    if !action.takes_condition() && op.get("if").is_some_and(|condition| !condition.is_null()) {
+fn read_op(op: &Fields) -> Result<TxnOp, String> {
+    let kind = read_kind(op)?;
+    if !kind.takes_condition() && op.get("if").is_some_and(|condition| !condition.is_null()) {
         return Err(format!("`{}` takes no `if`; put a `require` before it", string(op, "f")?));
     }
     let condition = read_condition(op)?;
     let key = op.get("key").and_then(nullable).ok_or("`key` is missing")?;
     let returns_value = op.get("get").map_or(Some(false), Json::as_bool);
     let returns_value = returns_value.ok_or("`get` must be true or false")?;
-    Ok(KeyOp { key, condition, action, returns_value })
+    Ok(TxnOp { key, condition, kind, returns_value })
 }
 
-fn read_action(op: &Fields) -> Result<Action, String> {
+fn read_kind(op: &Fields) -> Result<OpKind, String> {
     let value = || op.get("value").and_then(nullable).ok_or("`value` is missing");
     let ttl = || match op.get("ttl").and_then(Json::as_str) {
         Some("keep") => Ok(Ttl::Keep),
         _ => integer(op, "ttl").map(|millis| millis.map_or(Ttl::Never, Ttl::Millis)),
     };
     Ok(match string(op, "f")? {
-        "read" => Action::Read,
+        "read" => OpKind::Read,
         "set" => {
-            Action::Set { value: value()?, flags: integer(op, "flags")?.unwrap_or(0), ttl: ttl()? }
+            OpKind::Set { value: value()?, flags: integer(op, "flags")?.unwrap_or(0), ttl: ttl()? }
         }
-        "append" => Action::Append(value()?),
-        "prepend" => Action::Prepend(value()?),
-        "delete" => Action::Delete,
-        "touch" => Action::Touch(ttl()?),
-        "incr" => Action::Incr(required(op, "value")?),
-        "incr-unsigned" => Action::IncrUnsigned(required(op, "value")?),
-        "decr-unsigned" => Action::DecrUnsigned(required(op, "value")?),
+        "append" => OpKind::Append(value()?),
+        "prepend" => OpKind::Prepend(value()?),
+        "delete" => OpKind::Delete,
+        "touch" => OpKind::Touch(ttl()?),
+        "incr" => OpKind::Incr(required(op, "value")?),
+        "incr-unsigned" => OpKind::IncrUnsigned(required(op, "value")?),
+        "decr-unsigned" => OpKind::DecrUnsigned(required(op, "value")?),
         "require" => {
             let test = match string(op, "test")? {
                 "absent" => Requirement::Absent,
@@ -194,14 +196,14 @@ fn read_action(op: &Fields) -> Result<Action, String> {
                     return Err(format!("`test` must be {tests}"));
                 }
             };
-            Action::Require { test, next: required(op, "next")? }
+            OpKind::Require { test, next: required(op, "next")? }
         }
-        "set-range" => Action::SetRange { offset: required(op, "offset")?, bytes: value()? },
-        "add-decimal" => Action::AddDecimal(value()?),
-        "copy-previous" => Action::CopyPrevious,
+        "set-range" => OpKind::SetRange { offset: required(op, "offset")?, bytes: value()? },
+        "add-decimal" => OpKind::AddDecimal(value()?),
+        "copy-previous" => OpKind::CopyPrevious,
         "clear" => {
             let shards = required::<NonZeroU32>(op, "shards")?.get();
-            Action::Clear { shards, listed: required(op, "listed")? }
+            OpKind::Clear { shards, listed: required(op, "listed")? }
         }
         other => {
             return Err(format!(
@@ -294,35 +296,35 @@ mod tests {
             let op = json!({"f": "prepend", "key": "k", "value": "12345678",
                 "if": {"version": version}});
             let read = read_op(op.as_object().unwrap()).unwrap();
-            assert_eq!(read.action, Action::Prepend("12345678".into()));
+            assert_eq!(read.kind, OpKind::Prepend("12345678".into()));
             assert_eq!(read.condition, Precondition::Version(version));
         }
     }
 
     #[test]
     fn transactions_survive_writing_and_parsing() {
-        let set = |flags, ttl| Action::Set { value: vec![0xff].into(), flags, ttl };
+        let set = |flags, ttl| OpKind::Set { value: vec![0xff].into(), flags, ttl };
         let ops = vec![
-            KeyOp::get("a"),
-            KeyOp::new("b", set(7, Ttl::Millis(5))).only_if(Precondition::Absent),
-            KeyOp::new("b", set(0, Ttl::Keep)).only_if(Precondition::Present).returning_value(),
-            KeyOp::new("b", Action::Append("x".into())).only_if(Precondition::Version(0)),
-            KeyOp::new("b", Action::Prepend("y".into())).only_if(Precondition::ValueRevision(9)),
-            KeyOp::new("b", Action::Delete),
-            KeyOp::new("b", Action::Touch(Ttl::Never)),
-            KeyOp::new("b", Action::Incr(i64::MIN)),
-            KeyOp::new("b", Action::IncrUnsigned(u64::MAX)),
-            KeyOp::new("b", Action::DecrUnsigned(1)),
-            KeyOp::require("b", Requirement::Absent, 1),
-            KeyOp::require("b", Requirement::Present, 0),
-            KeyOp::require("b", Requirement::Equal("x".into()), 2),
-            KeyOp::require("b", Requirement::Unequal("".into()), 1),
-            KeyOp::require("b", Requirement::EXPIRES, 1),
-            KeyOp::require("b", Requirement::TtlAbove(5), 1),
-            KeyOp::new("b", Action::SetRange { offset: 2, bytes: "x".into() }),
-            KeyOp::new("b", Action::AddDecimal("1.50".into())).returning_value(),
-            KeyOp::new("a", Action::CopyPrevious),
-            KeyOp::new("a", Action::Clear { shards: 2, listed: 3 }),
+            TxnOp::get("a"),
+            TxnOp::new("b", set(7, Ttl::Millis(5))).only_if(Precondition::Absent),
+            TxnOp::new("b", set(0, Ttl::Keep)).only_if(Precondition::Present).returning_value(),
+            TxnOp::new("b", OpKind::Append("x".into())).only_if(Precondition::Version(0)),
+            TxnOp::new("b", OpKind::Prepend("y".into())).only_if(Precondition::ValueRevision(9)),
+            TxnOp::new("b", OpKind::Delete),
+            TxnOp::new("b", OpKind::Touch(Ttl::Never)),
+            TxnOp::new("b", OpKind::Incr(i64::MIN)),
+            TxnOp::new("b", OpKind::IncrUnsigned(u64::MAX)),
+            TxnOp::new("b", OpKind::DecrUnsigned(1)),
+            TxnOp::require("b", Requirement::Absent, 1),
+            TxnOp::require("b", Requirement::Present, 0),
+            TxnOp::require("b", Requirement::Equal("x".into()), 2),
+            TxnOp::require("b", Requirement::Unequal("".into()), 1),
+            TxnOp::require("b", Requirement::EXPIRES, 1),
+            TxnOp::require("b", Requirement::TtlAbove(5), 1),
+            TxnOp::new("b", OpKind::SetRange { offset: 2, bytes: "x".into() }),
+            TxnOp::new("b", OpKind::AddDecimal("1.50".into())).returning_value(),
+            TxnOp::new("a", OpKind::CopyPrevious),
+            TxnOp::new("a", OpKind::Clear { shards: 2, listed: 3 }),
         ];
         let ttl_millis = Some(6);
         let info =
@@ -343,12 +345,11 @@ mod tests {
         let guards = vec![KeyGuard { key: "g".into(), revision: 3 }];
         let mut history = History::new();
         for (nth, txn, reply) in [
-            (0, Transaction { guards: Vec::new(), ops }, TxnReply::Committed(results.collect())),
-            (2, Transaction { guards, ops: Vec::new() }, TxnReply::Aborted),
-            (4, Transaction::default(), TxnReply::Committed(Vec::new())),
+            (0, Txn { guards: Vec::new(), ops }, TxnReply::Committed(results.collect())),
+            (2, Txn { guards, ops: Vec::new() }, TxnReply::Aborted),
+            (4, Txn::default(), TxnReply::Committed(Vec::new())),
         ] {
-            let id =
-                history.invoke(0, Call::Txn(txn.into_released().unwrap()), At { nth, nanos: 0 });
+            let id = history.invoke(0, Call::Txn(txn), At { nth, nanos: 0 });
             let at = At { nth: nth + 1, nanos: 0 };
             history.ret(id, Outcome::Ok { reply: Reply::Txn(reply), at });
         }

@@ -1,9 +1,7 @@
 //! Writes histories as JSON lines, with the vocabulary of Jepsen.
 //! `docs/reference/history-format.md` describes the format.
 
-use super::call::KvCall;
-use super::view::{HistoryView, OperationView};
-use super::{Annotation, At, Call, Expect, History, Outcome, ProcessId, Reply};
+use super::{Annotation, At, Call, Expect, History, Operation, Outcome, ProcessId, Reply};
 use super::{txn_json, version};
 use bytes::Bytes;
 use serde_json::{Map, Value as Json, json};
@@ -14,7 +12,9 @@ use std::io;
 impl History {
     /// The history as JSON lines.
     pub fn to_lines(&self) -> String {
-        HistoryView::from(self).to_lines()
+        let mut lines = Vec::new();
+        self.write(&mut lines).expect("writing to memory cannot fail");
+        String::from_utf8(lines).expect("JSON is text")
     }
 
     /// Writes the history line by line, because the whole text would need much more memory than the
@@ -22,23 +22,10 @@ impl History {
     ///
     /// # Errors
     /// The errors of `out`.
-    pub fn write(&self, out: &mut impl io::Write) -> io::Result<()> {
-        HistoryView::from(self).write(out)
-    }
-}
-
-impl HistoryView<'_> {
-    /// The history as JSON lines.
-    pub fn to_lines(self) -> String {
-        let mut lines = Vec::new();
-        self.write(&mut lines).expect("writing to memory cannot fail");
-        String::from_utf8(lines).expect("JSON is text")
-    }
-
-    fn write(self, out: &mut dyn io::Write) -> io::Result<()> {
+    pub fn write(&self, out: &mut dyn io::Write) -> io::Result<()> {
         let mut lines: Vec<((At, u8), LineContent<'_>)> = Vec::new();
         let mut open = BTreeMap::new();
-        for operation in self.operations() {
+        for operation in &self.operations {
             // A process that continues must first give up its operation with an unknown outcome.
             if let Some(unknown) = open.remove(&operation.process) {
                 lines.push((
@@ -50,12 +37,11 @@ impl HistoryView<'_> {
             if let Some(at) = operation.returned() {
                 lines.push(((at, 1), LineContent::Return(operation)));
             } else {
-                open.insert(&operation.operation.process, operation);
+                open.insert(&operation.process, operation);
             }
         }
         lines.extend(
-            self.history
-                .annotations
+            self.annotations
                 .iter()
                 .map(|annotation| ((annotation.at, 2), LineContent::Annotation(annotation))),
         );
@@ -73,18 +59,18 @@ impl HistoryView<'_> {
 
 /// The content of a line.
 enum LineContent<'a> {
-    Invoke(OperationView<'a>),
-    Return(OperationView<'a>),
-    GiveUp(OperationView<'a>, At),
+    Invoke(&'a Operation),
+    Return(&'a Operation),
+    GiveUp(&'a Operation, At),
     Annotation(&'a Annotation),
 }
 
 impl LineContent<'_> {
     fn json(&self) -> Map<String, Json> {
         match self {
-            LineContent::Invoke(operation) => line(*operation, "invoke", operation.invoked),
+            LineContent::Invoke(operation) => line(operation, "invoke", operation.invoked),
             LineContent::Return(operation) => {
-                let line = |kind: &str, at: At| line(*operation, kind, at);
+                let line = |kind: &str, at: At| line(operation, kind, at);
                 match &operation.outcome {
                     Outcome::Ok { reply, at } => {
                         let kind =
@@ -97,7 +83,7 @@ impl LineContent<'_> {
                     Outcome::Unknown => Map::new(),
                 }
             }
-            LineContent::GiveUp(operation, at) => line(*operation, "info", *at),
+            LineContent::GiveUp(operation, at) => line(operation, "info", *at),
             LineContent::Annotation(Annotation { at, what, detail }) => {
                 let entry = json!({"process": "nemesis", "type": "info", "f": what, "value": detail,
                     "time": at.nanos, "index": at.nth});
@@ -120,8 +106,9 @@ pub(super) fn name(call: &Call) -> &'static str {
     }
 }
 
-fn line(operation: OperationView<'_>, kind: &str, at: At) -> Map<String, Json> {
-    let (f, call) = (name(&operation.call), &operation.to_call());
+fn line(operation: &Operation, kind: &str, at: At) -> Map<String, Json> {
+    let call = &operation.call;
+    let f = name(call);
     let process = match &operation.process {
         ProcessId::Number(number) => json!(number),
         ProcessId::Name(name) => json!(name),
@@ -129,11 +116,11 @@ fn line(operation: OperationView<'_>, kind: &str, at: At) -> Map<String, Json> {
     let line = json!({"process": process, "type": kind, "f": f, "key": text(call.key()),
         "value": arguments(call), "time": at.nanos, "index": at.nth});
     let mut line = line.as_object().cloned().unwrap_or_default();
-    if let KvCall::Scan { limit, after, .. } = call {
+    if let Call::Scan { limit, after, .. } = call {
         line.insert("limit".into(), json!(limit));
         line.extend(after.iter().map(|after| ("after".to_string(), text(after))));
     }
-    if let KvCall::Txn(txn) = call
+    if let Call::Txn(txn) = call
         && !txn.guards.is_empty()
     {
         line.insert("guards".into(), txn_json::write_guards(txn));
@@ -142,20 +129,20 @@ fn line(operation: OperationView<'_>, kind: &str, at: At) -> Map<String, Json> {
 }
 
 /// The `value` of an invocation.
-fn arguments(call: &KvCall) -> Json {
+fn arguments(call: &Call) -> Json {
     match call {
-        KvCall::Get { .. } | KvCall::Delete { .. } | KvCall::Scan { .. } => Json::Null,
-        KvCall::Put { value, .. } | KvCall::Append { value, .. } => text(value),
-        KvCall::Cas { expect: Expect::Value(expect), value, .. } => {
+        Call::Get { .. } | Call::Delete { .. } | Call::Scan { .. } => Json::Null,
+        Call::Put { value, .. } | Call::Append { value, .. } => text(value),
+        Call::Cas { expect: Expect::Value(expect), value, .. } => {
             json!([optional(expect), text(value)])
         }
-        KvCall::Cas { expect: Expect::Version(expect), value, .. } => {
+        Call::Cas { expect: Expect::Version(expect), value, .. } => {
             json!([{ "version": expect }, text(value)])
         }
-        KvCall::Cas { expect: Expect::Present, value, .. } => {
+        Call::Cas { expect: Expect::Present, value, .. } => {
             json!([{ "present": true }, text(value)])
         }
-        KvCall::Txn(txn) => txn_json::write_ops(txn),
+        Call::Txn(txn) => txn_json::write_ops(txn),
     }
 }
 

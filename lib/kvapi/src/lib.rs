@@ -9,36 +9,26 @@
 //! * its *revision* increases by 1 with every change of a key ([`KeyChange`]);
 //! * its *clock* advances only with a [`ClockTick`] in the log.
 
-mod action;
 mod changes;
-mod compat;
 mod decimal;
+mod encoding;
 mod expiry;
+mod op_kind;
 mod slots;
-mod transaction;
 mod txn;
-
-pub use action::Action;
-pub use transaction::{KeyOp, Transaction};
 
 /// Why a store refuses a write that adds data, in the words of every interface.
 pub const NO_ROOM: &str =
     "a node has too little disk space for this write: delete keys, or free up space on its disk";
 
-#[doc(hidden)]
-pub use action::Requirement;
 pub use changes::{ChangeKind, ChangePage, KeyChange};
-#[doc(hidden)]
-pub use compat::extended::ExtendedOp;
-#[doc(hidden)]
 pub use decimal::decimal_sum;
 pub use expiry::{ClockTick, MAX_TICK, MAX_TTL_MILLIS, MIN_TICK, TICK_INTERVAL, Ttl};
+pub use op_kind::{OpKind, Requirement};
 pub use slots::{SLOTS, hash_tag, shard_of_slot, slot_of, slots_of_shard};
-#[doc(hidden)]
-pub use transaction::StoreClear;
 pub use txn::{
-    KeyGuard, KeyInfo, MAX_BATCH_BYTES, MAX_BATCH_OPS, OpKind, OpResult, OpStatus, Precondition,
-    Txn, TxnOp, TxnReply,
+    KeyGuard, KeyInfo, MAX_BATCH_BYTES, MAX_BATCH_OPS, OpResult, OpStatus, Precondition,
+    StoreClear, Txn, TxnOp, TxnReply,
 };
 
 /// Maximum size of a key, in bytes.

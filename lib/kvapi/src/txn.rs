@@ -1,6 +1,6 @@
 //! Transactions: operations on the keys of one store that take effect together.
 
-use crate::expiry::Ttl;
+use crate::op_kind::{OpKind, Requirement};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -34,6 +34,30 @@ impl Txn {
     pub fn op_count(&self) -> usize {
         self.ops.len() + self.guards.len()
     }
+
+    /// The number of bytes that count against [`MAX_BATCH_BYTES`].
+    pub fn size(&self) -> usize {
+        self.content_bytes() + self.ops.iter().map(|op| op.kind.weight()).sum::<usize>()
+    }
+
+    /// The size of the keys and values alone.
+    pub fn content_bytes(&self) -> usize {
+        let values = self.ops.iter().map(|op| op.kind.content_bytes());
+        self.keys().map(Bytes::len).chain(values).sum()
+    }
+
+    /// Whether any operation [is extended](OpKind::is_extended).
+    pub fn has_extended_ops(&self) -> bool {
+        self.ops.iter().any(|op| op.kind.is_extended())
+    }
+
+    /// `None` if the transaction has a guard, or any other operation than one `Clear`.
+    pub fn as_clear(&self) -> Option<StoreClear> {
+        let ([], [op]) = (&self.guards[..], &self.ops[..]) else { return None };
+        let OpKind::Clear { shards, listed } = op.kind else { return None };
+        let shard = crate::shard_of_slot(crate::slot_of(&op.key), shards);
+        Some(StoreClear { shard, shards, listed })
+    }
 }
 
 impl From<TxnOp> for Txn {
@@ -51,10 +75,11 @@ pub struct KeyGuard {
     pub revision: u64,
 }
 
-/// An operation on one key.
-#[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+/// An operation on one key. `encoding.rs` serializes and hashes it.
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct TxnOp {
     pub key: Bytes,
+    /// Must be `Always` unless the kind [takes a condition](OpKind::takes_condition).
     pub condition: Precondition,
     pub kind: OpKind,
     /// Whether the result includes the value that the key had before the operation.
@@ -72,6 +97,11 @@ impl TxnOp {
         TxnOp::new(key, OpKind::Read).returning_value()
     }
 
+    /// The test of a key, on which the `next` operations depend.
+    pub fn require(key: impl Into<Bytes>, test: Requirement, next: u32) -> TxnOp {
+        TxnOp::new(key, OpKind::Require { test, next })
+    }
+
     #[must_use]
     pub fn only_if(self, condition: Precondition) -> TxnOp {
         TxnOp { condition, ..self }
@@ -80,6 +110,21 @@ impl TxnOp {
     #[must_use]
     pub fn returning_value(self) -> TxnOp {
         TxnOp { returns_value: true, ..self }
+    }
+}
+
+/// A transaction that is one [`OpKind::Clear`].
+#[derive(Clone, Copy, Debug)]
+pub struct StoreClear {
+    shard: u32,
+    shards: u32,
+    pub listed: u64,
+}
+
+impl StoreClear {
+    /// Whether the key belongs to the store.
+    pub fn covers(&self, key: &[u8]) -> bool {
+        crate::shard_of_slot(crate::slot_of(key), self.shards) == self.shard
     }
 }
 
@@ -93,52 +138,6 @@ pub enum Precondition {
     Version(u64),
     /// The key exists and has this [`KeyInfo::value_revision`].
     ValueRevision(u64),
-}
-
-/// What an operation does. An operation that writes a value keeps the flags and the time to live of
-/// the key, except for `Set`. A new key has flags 0 and no time to live.
-#[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
-pub enum OpKind {
-    /// Changes nothing.
-    Read,
-    /// Replaces the value, the flags and the time to live. With `Ttl::Millis(0)`, equal to
-    /// `Delete`.
-    Set { value: Bytes, flags: u32, ttl: Ttl },
-    /// Adds bytes at the end of the value. An absent key counts as empty.
-    Append(Bytes),
-    /// Adds bytes at the start of the value. An absent key counts as empty.
-    Prepend(Bytes),
-    /// Deletes the key. An absent key does not change.
-    Delete,
-    /// Replaces only the time to live. With `Ttl::Millis(0)`, equal to `Delete`. The key does not
-    /// change if it is absent, with `Ttl::Keep`, or with `Ttl::Never` if it has no time to live.
-    Touch(Ttl),
-    /// Adds to a signed 64-bit counter, as Redis does. An absent key counts as 0. The value must be
-    /// exactly the shortest decimal form of an `i64`: no spaces, `+`, leading zeros or `-0`.
-    Incr(i64),
-    /// Adds to an unsigned 64-bit counter and wraps around, as memcached does. An absent key counts
-    /// as 0. The value must be the decimal digits of a `u64`; leading zeros, one leading `+` and
-    /// ASCII whitespace at either end are allowed. The new value is the shortest decimal form.
-    IncrUnsigned(u64),
-    /// Like `IncrUnsigned`, but subtracts, and stops at 0.
-    DecrUnsigned(u64),
-}
-
-impl OpKind {
-    /// Sets a value without flags or a time to live.
-    pub fn set(value: impl Into<Bytes>) -> OpKind {
-        OpKind::Set { value: value.into(), flags: 0, ttl: Ttl::Never }
-    }
-
-    /// The bytes that the operation writes, if it contains any.
-    pub fn value(&self) -> Option<&Bytes> {
-        match self {
-            OpKind::Set { value, .. } | OpKind::Append(value) | OpKind::Prepend(value) => {
-                Some(value)
-            }
-            _ => None,
-        }
-    }
 }
 
 /// The result of a transaction.

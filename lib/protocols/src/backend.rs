@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use kvapi::Transaction;
 use kvapi::{Txn, TxnReply};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,15 +22,6 @@ pub trait Backend: Sync {
     /// submit a pipeline of commands before it waits for the first result. Transactions of
     /// different shards may take effect in any order.
     fn submit(&self, txn: Txn) -> TxnFuture;
-
-    /// Like [`Backend::submit`], for any operations. The connections call only this method.
-    #[doc(hidden)]
-    fn submit_transaction(&self, txn: Transaction) -> TxnFuture {
-        match txn.into_released() {
-            Some(txn) => self.submit(txn),
-            None => Box::pin(async { Err(BackendError::NotExecuted(UNSUPPORTED.into())) }),
-        }
-    }
 
     /// Checks that transactions may contain extended operations. After it has succeeded once,
     /// it always does.

@@ -6,7 +6,6 @@ use crate::cluster::registry::{NodeInfo, Registry};
 use crate::cluster::rollout::{self, RolloutGate};
 use bytes::Bytes;
 use labrpc::net::Host;
-use shardlab::KvWrite;
 use shardlab::kvraft::{KvCommand, KvReply};
 use shardlab::rsm::Failure;
 use shardlab::shardmaster::{GroupId, ShardId};
@@ -62,13 +61,13 @@ impl Client {
         command: KvCommand,
         token: Option<Bytes>,
     ) -> Result<KvReply, ClientError> {
-        self.run_write(command.into(), token).await
+        self.run_write(command, token).await
     }
 
     /// Like [`Client::execute`], for any operations.
     pub(crate) async fn run_write(
         &self,
-        command: KvWrite,
+        command: KvCommand,
         token: Option<Bytes>,
     ) -> Result<KvReply, ClientError> {
         let mut clerk = self.take_clerk(Purpose::Write);

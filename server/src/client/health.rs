@@ -12,8 +12,8 @@ use crate::cluster::survey::{Survey, survey};
 use futures::FutureExt;
 use futures::future::{BoxFuture, Either, select};
 use labrpc::{Env, NodeId, lock};
-use shardlab::ShardKvMachine;
 use shardlab::rsm::Request;
+use shardlab::shardkv::ShardKv;
 use shardlab::shardkv::{self, GroupQuery};
 use shardlab::shardmaster::{self, ConfigNum, MasterQuery, ShardConfig, ShardMaster};
 use std::collections::{BTreeMap, BTreeSet};
@@ -149,7 +149,7 @@ impl Client {
                 admin::query::<ShardMaster>(env, node, kind, request, timeout).await.map(drop)
             } else {
                 let (kind, request) = (shardkv::KINDS.query, Request::Query(GroupQuery::Status));
-                admin::query::<ShardKvMachine>(env, node, kind, request, timeout).await.map(drop)
+                admin::query::<ShardKv>(env, node, kind, request, timeout).await.map(drop)
             }
         };
         let has_answer = |replies: &BTreeMap<NodeId, ()>| !replies.is_empty();

@@ -3,7 +3,6 @@
 use super::clerks::Purpose;
 use super::{Client, ClientError};
 use bytes::Bytes;
-use kvapi::{KeyOp, Transaction};
 use kvapi::{OpKind, OpResult, OpStatus, Ttl, Txn, TxnOp, TxnReply};
 use shardlab::rsm::Failure;
 use shardlab::shardkv::Clerk;
@@ -20,8 +19,6 @@ impl Client {
     /// [`ClientError::ReadTimeout`] if the transaction is read-only.
     pub async fn transact(&self, mut txn: Txn) -> Result<TxnReply, ClientError> {
         self.resolve_entity_tags(&mut txn).await?;
-        let ops = txn.ops.into_iter().map(KeyOp::literal).collect();
-        let txn = Transaction { guards: txn.guards, ops };
         let purpose = if txn.is_read_only() { Purpose::Read } else { Purpose::Write };
         let (_, mut replies) = self.transact_with(&mut self.take_clerk(purpose), vec![txn]).await?;
         replies.pop().ok_or(Failure::Unknown.into())
@@ -73,11 +70,11 @@ impl Client {
     pub(crate) async fn transact_with(
         &self,
         clerk: &mut Clerk,
-        batch: Vec<Transaction>,
+        batch: Vec<Txn>,
     ) -> Result<(GroupId, Vec<TxnReply>), ClientError> {
         self.update_servers(clerk);
-        let is_read_only = batch.iter().all(Transaction::is_read_only);
-        let outcome = clerk.run_batch(batch).await;
+        let is_read_only = batch.iter().all(Txn::is_read_only);
+        let outcome = clerk.transact(batch).await;
         self.clerks.learn_from(clerk);
         match outcome {
             Ok((position, replies)) => Ok((position.group, replies)),

@@ -1,17 +1,16 @@
 //! Describes log entries for people who inspect a log.
 
 use crate::cluster::config::NodeRole;
-use history::quoted;
-use history::transaction_text;
-use kvapi::ClockTick;
-use kvapi::Transaction;
+use history::{quoted, txn_text};
+use kvapi::{ClockTick, Txn};
 use labrpc::{Members, NodeId};
 use serde::de::DeserializeOwned;
 use shardlab::kvraft::Expect;
+use shardlab::kvraft::KvCommand;
 use shardlab::raft::Payload;
 use shardlab::rsm::LogCommand;
+use shardlab::shardkv::GroupCommand;
 use shardlab::shardmaster::{GroupId, MasterCommand};
-use shardlab::{GroupWrite, KvWrite};
 use std::time::Duration;
 
 /// How many bytes of a key or value to show.
@@ -67,36 +66,36 @@ fn names(servers: &[NodeId]) -> String {
     servers.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ")
 }
 
-fn of_group(command: &GroupWrite) -> String {
+fn of_group(command: &GroupCommand) -> String {
     match command {
-        GroupWrite::Client(command) => of_client(command),
-        GroupWrite::AdoptConfig(config) => format!("adopt {}", config.num),
-        GroupWrite::InstallPiece { shard, config, offset, total, piece } => {
+        GroupCommand::Client(command) => of_client(command),
+        GroupCommand::AdoptConfig(config) => format!("adopt {}", config.num),
+        GroupCommand::InstallPiece { shard, config, offset, total, piece } => {
             let end = offset + piece.len() as u64;
             format!("install {shard} of {config}: bytes {offset} to {end} of {total}")
         }
-        GroupWrite::DeleteFrozenCopy { shard, config } => {
+        GroupCommand::DeleteFrozenCopy { shard, config } => {
             format!("delete the copy of {shard}, which moved in {config}")
         }
-        GroupWrite::ConfirmDeletion { shard, config } => {
+        GroupCommand::ConfirmDeletion { shard, config } => {
             format!("confirm that the old copy of {shard}, which moved in {config}, is deleted")
         }
-        GroupWrite::ClientOnce { token, command } => {
+        GroupCommand::ClientOnce { token, command } => {
             format!("{} with token {}", of_client(command), start(token))
         }
-        GroupWrite::Ticks(ticks) => {
+        GroupCommand::Ticks(ticks) => {
             let ticks = ticks.iter().map(|(shard, tick)| format!("{shard} {}", of_tick(tick)));
             format!("tick {}", ticks.collect::<Vec<_>>().join(", "))
         }
     }
 }
 
-fn of_client(command: &KvWrite) -> String {
+fn of_client(command: &KvCommand) -> String {
     match command {
-        KvWrite::Put { key, value } => format!("put {} {}", start(key), start(value)),
-        KvWrite::Append { key, value } => format!("append {} {}", start(key), start(value)),
-        KvWrite::Delete { key } => format!("delete {}", start(key)),
-        KvWrite::Cas { key, expect, value } => {
+        KvCommand::Put { key, value } => format!("put {} {}", start(key), start(value)),
+        KvCommand::Append { key, value } => format!("append {} {}", start(key), start(value)),
+        KvCommand::Delete { key } => format!("delete {}", start(key)),
+        KvCommand::Cas { key, expect, value } => {
             let condition = match expect {
                 Expect::Value(Some(expected)) => format!("it is {}", start(expected)),
                 Expect::Value(None) => "absent".into(),
@@ -105,9 +104,9 @@ fn of_client(command: &KvWrite) -> String {
             };
             format!("put {} {} if {condition}", start(key), start(value))
         }
-        KvWrite::Batch(batch) => of_batch(batch),
-        KvWrite::Cancel { key } => of_batch(&[KvWrite::logged_cancellation(key)]),
-        KvWrite::Tick(tick) => format!("tick {}", of_tick(tick)),
+        KvCommand::Batch(batch) => of_batch(batch),
+        KvCommand::Cancel { key } => of_batch(&[KvCommand::logged_cancellation(key)]),
+        KvCommand::Tick(tick) => format!("tick {}", of_tick(tick)),
     }
 }
 
@@ -115,10 +114,9 @@ fn of_tick(ClockTick { from, to }: &ClockTick) -> String {
     format!("from {:?} to {:?}", Duration::from_micros(*from), Duration::from_micros(*to))
 }
 
-fn of_batch(batch: &[Transaction]) -> String {
-    let mut all = batch
-        .iter()
-        .flat_map(|txn| format!(" [{}]", transaction_text(txn)).chars().collect::<Vec<_>>());
+fn of_batch(batch: &[Txn]) -> String {
+    let mut all =
+        batch.iter().flat_map(|txn| format!(" [{}]", txn_text(txn)).chars().collect::<Vec<_>>());
     let shown: String = all.by_ref().take(SHOWN_OF_BATCH).collect();
     format!("batch of {}:{shown}{}", batch.len(), if all.next().is_some() { "..." } else { "" })
 }
@@ -149,18 +147,19 @@ mod tests {
     fn entries_of_all_kinds_are_described() {
         let group = NodeRole::Group(GroupId(1));
         let put = |value: Bytes| {
-            let command = GroupWrite::Client(KvWrite::Put { key: "a".into(), value });
+            let command = GroupCommand::Client(KvCommand::Put { key: "a".into(), value });
             logged(&LogCommand::Operate { session: SessionId(7), seq: 2, command })
         };
-        let delete_key = KvWrite::Delete { key: "a".into() };
-        let once = GroupWrite::ClientOnce { token: "t".into(), command: delete_key };
+        let delete_key = KvCommand::Delete { key: "a".into() };
+        let once = GroupCommand::ClientOnce { token: "t".into(), command: delete_key };
         let once = LogCommand::Operate { session: SessionId(7), seq: 3, command: once };
         let moves = MasterCommand::Move { shard: ShardId(3), to: GroupId(2) };
-        let delete = GroupWrite::DeleteFrozenCopy { shard: ShardId(3), config: ConfigNum(0) };
+        let delete = GroupCommand::DeleteFrozenCopy { shard: ShardId(3), config: ConfigNum(0) };
         let members = Membership::of([2, 1].map(NodeId));
-        let tick = GroupWrite::Ticks(vec![(ShardId(3), ClockTick { from: 1_000, to: 2_000_000 })]);
-        let batch = KvWrite::Batch(vec![kvapi::KeyOp::get("a").into(); 100]);
-        let batch = describe(&logged(&LogCommand::Sessionless(GroupWrite::Client(batch))), group);
+        let tick =
+            GroupCommand::Ticks(vec![(ShardId(3), ClockTick { from: 1_000, to: 2_000_000 })]);
+        let batch = KvCommand::Batch(vec![kvapi::TxnOp::get("a").into(); 100]);
+        let batch = describe(&logged(&LogCommand::Sessionless(GroupCommand::Client(batch))), group);
         assert!(batch.starts_with("batch of 100: [") && batch.len() == 216, "{batch}");
         let cases = [
             (logged(&LogCommand::Sessionless(tick)), group, "tick shard 3 from 1ms to 2s".into()),

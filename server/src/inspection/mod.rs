@@ -18,7 +18,6 @@ use bytes::Bytes;
 use labrpc::Index;
 use labrpc::persister::{self, RecoveryError};
 use readable::Readable;
-use shardlab::ShardKvMachine;
 use shardlab::engine::EngineError;
 use shardlab::operations::Survivor;
 use shardlab::raft::{Payload, Saved};
@@ -323,7 +322,7 @@ fn service_state(
         }
         NodeRole::Group(group) => {
             let settings = group_settings(group, node.shards);
-            let replica = replay::<ShardKvMachine>(settings, readable, until)?;
+            let replica = replay::<ShardKv>(settings, readable, until)?;
             let keys = if with_keys { keys_of(replica.machine()) } else { Vec::new() };
             (replica.machine().status().into(), keys)
         }
@@ -346,7 +345,7 @@ fn replay<M: StateMachine>(
         Index(0) => Replica::<M>::new(config, settings),
         _ => Replica::open(config, settings, checkpoint).map_err(EngineError::from)?,
     };
-    let verified = replica.machine().verify_tables();
+    let verified = replica.verify_tables();
     // A read that has failed explains the rest.
     checkpoint.view.check()?;
     verified.map_err(EngineError::from)?;

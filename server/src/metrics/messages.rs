@@ -140,7 +140,7 @@ fn of_change(reply: MasterReply) -> &'static str {
     }
 }
 
-/// The start of a `GroupWrite`. Clients send only the first and the last variant.
+/// The start of a `GroupCommand`. Clients send only the first and the last variant.
 #[derive(Deserialize)]
 enum StoreCommand {
     Client(StoreWrite),
@@ -152,7 +152,7 @@ enum StoreCommand {
     ClientOnce((Bytes, StoreWrite)),
 }
 
-/// The start of a `KvWrite`.
+/// The start of a `KvCommand`.
 #[derive(Deserialize)]
 enum StoreWrite {
     Put,

@@ -55,9 +55,7 @@ mod watch;
 #[allow(missing_docs, reason = "only `internal` exports these items")]
 mod workloads;
 
-pub use levels::view::check_levels_of_view;
-pub use lin::hints::{ExecutedCall, check_hinted};
-pub use lin::view::{check_store, check_view};
+pub use lin::check_store;
 pub use workloads::logs::KafkaLog;
 pub use workloads::set::SetElements;
 

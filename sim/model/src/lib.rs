@@ -16,7 +16,6 @@ pub mod system;
 
 pub use history;
 
-pub use history::KvCall;
 pub use history::escaped;
 pub use plan::cluster_procedure::ClusterProcedure;
 pub use plan::extended::PlannedCall;
@@ -28,7 +27,6 @@ pub use plan::spec::NEWEST_FORMAT;
 pub use plan::spec::RunSpec;
 pub use plan::step::ANY_FILE;
 pub use system::code::{CodeAct, CodeEvent, CodeObserver, CodeRemark};
-pub use system::logged_call::LoggedCall;
 pub use system::operated_cluster::{
     BackupKey, ClusterCall, ClusterFiles, ClusterListing, ClusterResult, ClusterStep,
     OperatedCluster, WATCH_BOUND, WATCH_PROGRESS, WatcherStep,

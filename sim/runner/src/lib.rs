@@ -30,7 +30,7 @@ mod report;
 mod reports;
 mod run;
 
-pub use report::{describe_waivers, history_of};
+pub use report::describe_waivers;
 pub use run::{record_here_until, run_chosen_fork_here, run_spec, run_spec_here};
 
 pub use recording::{Record, Recording, StateSample};

@@ -2,7 +2,6 @@
 
 use super::recording::Recording;
 use history::History;
-use history::HistoryView;
 use labrpc::{Event, Time};
 use serde::{Deserialize, Serialize};
 use sim_check::check_store;
@@ -134,7 +133,7 @@ impl RunReport {
     fn conflict(&self) -> Vec<u64> {
         let applies = self.recording.as_ref().is_some_and(Recording::promises_linearizability);
         let search =
-            || applies.then(|| check_store(history_of(self), lin::Limits { memory: 16 << 20 }));
+            || applies.then(|| check_store(&self.history, lin::Limits { memory: 16 << 20 }));
         let Some(Verdict::Violated(window)) = self.linearizability.clone().or_else(search) else {
             return Vec::new();
         };
@@ -163,14 +162,6 @@ impl RunReport {
             waived: self.waived.clone(),
             not_checked: self.not_checked.iter().map(ToString::to_string).collect(),
         }
-    }
-}
-
-/// The history of a recorded run, with all its transactions.
-pub fn history_of(report: &RunReport) -> HistoryView<'_> {
-    HistoryView {
-        history: &report.history,
-        txns: report.recording.as_ref().map(|it| &it.newer_txns),
     }
 }
 

@@ -1,15 +1,14 @@
 //! Dismisses the doubts that the operations refute, so that a real violation keeps its verdict.
 
-use history::HistoryView;
 use history::file::{Doubt, DoubtTopic};
 use history::{Call, History, Key, Outcome, Reply, Value};
 use serde_json::Value as Json;
 use std::collections::{BTreeMap, BTreeSet};
 
-pub fn weigh(mut doubt: Doubt, view: HistoryView<'_>) -> Option<Doubt> {
+pub fn weigh(mut doubt: Doubt, history: &History) -> Option<Doubt> {
     match doubt.topic {
-        DoubtTopic::Model if reads_resemble_writes(view.history) => return None,
-        DoubtTopic::Versions if versions_count_writes(view) => {
+        DoubtTopic::Model if reads_resemble_writes(history) => return None,
+        DoubtTopic::Versions if versions_count_writes(history) => {
             doubt.topic = DoubtTopic::Unlikely;
             doubt.reason = "`version` counts the writes of each key".into();
         }
@@ -59,10 +58,10 @@ struct KeyVersions {
 
 /// Whether the versions of named keys go 1, 2, 3, with one slip and another for every ten writes.
 /// Revisions of a store, timestamps, terms and constants do not.
-fn versions_count_writes(view: HistoryView<'_>) -> bool {
+fn versions_count_writes(history: &History) -> bool {
     let mut keys: BTreeMap<&Key, KeyVersions> = BTreeMap::new();
-    for operation in view.operations().filter(|it| !it.is_read()) {
-        let key = keys.entry(operation.key()).or_default();
+    for operation in history.operations.iter().filter(|it| !it.call.is_read()) {
+        let key = keys.entry(operation.call.key()).or_default();
         key.can_restart |= matches!(operation.call, Call::Delete { .. } | Call::Txn(_));
         match operation.outcome {
             Outcome::Ok { reply: Reply::Written { version }, .. } => key.written.push(version),

@@ -2,7 +2,6 @@
 
 use history::file::{HistoryError, HistoryFile, HistoryOptions};
 use history::{Call, Outcome, Reply};
-use history::{HistoryView, read_file};
 use sim_check::SearchWatch;
 use sim_check::lin::Limits;
 use std::io::{self, BufRead, BufReader, ErrorKind, Read};
@@ -80,7 +79,7 @@ impl<'a> HistoryInput<'a> {
     pub fn read(&self, options: &HistoryOptions) -> Result<HistoryFile, HistoryError> {
         let (mut options, piped) = (options.clone(), 2 * self.piped.as_ref().map_or(0, Vec::len));
         options.memory = self.shares.history() - piped;
-        let mut file = read_file(&|| self.source(), &options)?;
+        let mut file = HistoryFile::read(&|| self.source(), &options)?;
         file.bytes += piped + checker_bytes(&file);
         if file.bytes > self.shares.history() {
             return Err(HistoryError::TooLarge("the start of the check".into()));
@@ -102,12 +101,12 @@ fn checker_bytes(file: &HistoryFile) -> usize {
     if let Some(txns) = &file.txns {
         return txns.steps.iter().map(|steps| steps.len().max(2) * ACCESS_BYTES).sum();
     }
-    let (view, operations) = (HistoryView::from(file), &file.history.operations);
+    let (history, operations) = (&file.history, &file.history.operations);
     let (mut keys, mut scans) = (Vec::new(), 0);
-    for operation in view.operations() {
+    for operation in &history.operations {
         match &operation.outcome {
             Outcome::Ok { reply: Reply::Entries { .. }, .. } => scans += 1,
-            _ => keys.extend(operation.keys()),
+            _ => keys.extend(operation.call.keys()),
         }
     }
     keys.sort_unstable();
@@ -118,7 +117,7 @@ fn checker_bytes(file: &HistoryFile) -> usize {
         true => 2 * (keys.len() + operations.len()),
         false => accesses().max().unwrap_or(0),
     };
-    let writes = view.operations().filter(|it| !it.is_read()).count();
+    let writes = history.operations.iter().filter(|it| !it.call.is_read()).count();
     (at_once + scans) * ACCESS_BYTES + accesses().count() * KEY_BYTES + writes * WRITE_BYTES
 }
 

@@ -5,11 +5,9 @@ use super::report::{HistoryReport, operation_count};
 use crate::check_history::output::{INCONCLUSIVE, OK, VIOLATION};
 use crate::check_history::page::timeline_of;
 use history::file::HistoryFile;
-use history::{History, OpId, Outcome, Reply, quoted};
-use history::{HistoryView, operation_line, operation_text};
-use sim_check::levels::LevelVerdict;
-use sim_check::lin::{Counterexample, Verdict};
-use sim_check::{check_levels_of_view, check_view};
+use history::{History, OpId, Outcome, Reply, describe, quoted, request_and_reply};
+use sim_check::levels::{LevelVerdict, check_levels_watched};
+use sim_check::lin::{Counterexample, Verdict, check_watched};
 use std::time::Instant;
 use timeline::page::RunPage;
 
@@ -24,14 +22,15 @@ pub fn check(
     report: &mut HistoryReport,
 ) {
     let FileCheck { name, args, progress, needs_page, .. } = *check;
-    let (history, limits, start) = (HistoryView::from(file), check.limits(file), Instant::now());
-    let verdict = check_view(history, args.model(), limits, &progress.watch, &mut |is_violated| {
-        report.millis = start.elapsed().as_secs_f64() * 1e3;
-        if is_violated && !args.json && is_certain() {
-            (report.code, report.is_announced) = (VIOLATION, true);
-            progress.bar.suspend(|| report.print_headline(name));
-        }
-    });
+    let (history, limits, start) = (&file.history, check.limits(file), Instant::now());
+    let verdict =
+        check_watched(history, args.model(), limits, &progress.watch, &mut |is_violated| {
+            report.millis = start.elapsed().as_secs_f64() * 1e3;
+            if is_violated && !args.json && is_certain() {
+                (report.code, report.is_announced) = (VIOLATION, true);
+                progress.bar.suspend(|| report.print_headline(name));
+            }
+        });
     report.consistency = "linearizable";
     (report.code, report.details) = match &verdict {
         Verdict::Ok => (OK, String::new()),
@@ -39,7 +38,7 @@ pub fn check(
         Verdict::Violated(window) => (VIOLATION, details(file, window)),
     };
     let levels =
-        args.levels.then(|| check_levels_of_view(history, &verdict, limits, &progress.watch));
+        args.levels.then(|| check_levels_watched(history, &verdict, limits, &progress.watch));
     for (level, found) in levels.unwrap_or_default() {
         let (code, details) = match found {
             // Without real time, nothing keeps the initial writes before the others.
@@ -60,17 +59,15 @@ pub fn check(
 
 /// Describes an operation, with its places in the file.
 fn line(file: &HistoryFile, OpId(nth): OpId) -> String {
-    let mut view = HistoryView::from(file).operation(OpId(nth));
-    let mut operation = view.operation.clone();
+    let mut operation = file.history.operations[nth].clone();
     if nth < file.initial_writes {
-        return format!("before the history: {}", operation_text(view));
+        return format!("before the history: {}", request_and_reply(&operation));
     }
     operation.invoked.nth = file.place_of(operation.invoked.nth);
     if let Outcome::Ok { at, .. } | Outcome::Fail { at } = &mut operation.outcome {
         at.nth = file.place_of(at.nth);
     }
-    view.operation = &operation;
-    operation_line(view)
+    describe(&operation)
 }
 
 fn details(file: &HistoryFile, window: &Counterexample) -> String {
@@ -111,10 +108,10 @@ fn reason(history: &History, window: &Counterexample) -> &'static str {
     }
 }
 
-fn html(name: &str, view: HistoryView<'_>, verdict: &Verdict) -> String {
-    let mut timeline = timeline_of(name, view, verdict);
+fn html(name: &str, history: &History, verdict: &Verdict) -> String {
+    let mut timeline = timeline_of(name, history, verdict);
     if let (Some(violation), Verdict::Violated(window)) = (&mut timeline.violation, verdict) {
-        violation.detail += &format!(". {}", reason(view.history, window));
+        violation.detail += &format!(". {}", reason(history, window));
     }
     RunPage::of(&timeline).to_html()
 }

@@ -143,7 +143,7 @@ impl FileCheck<'_> {
             HistoryReport { operations: operations.len(), notes, ..HistoryReport::default() };
         let if_violated = LazyCell::new(|| {
             let doubts = file.doubts.iter().cloned().chain(file.doubts_about_values(options));
-            Vec::from_iter(doubts.filter_map(|doubt| evidence::weigh(doubt, file.into())))
+            Vec::from_iter(doubts.filter_map(|doubt| evidence::weigh(doubt, &file.history)))
         });
         let is_certain =
             || is_first && if_violated.iter().all(|it| it.topic == DoubtTopic::Unlikely);

@@ -1,7 +1,6 @@
 //! A history as a timeline, for the page of `check-history`.
 
-use history::{History, OpId, Outcome};
-use history::{HistoryView, operation_text};
+use history::{History, OpId, Outcome, request_and_reply};
 use sim_check::lin::Verdict;
 use sim_check::serializability::{TxnCheck, TxnVerdict, txn_name};
 use sim_oracle::all_checks;
@@ -70,9 +69,9 @@ pub fn to_timeline(title: &str, history: &History, verdict: &Verdict) -> Timelin
     timeline_of(title, history.into(), verdict)
 }
 
-pub(crate) fn timeline_of(title: &str, view: HistoryView<'_>, verdict: &Verdict) -> Timeline {
+pub(crate) fn timeline_of(title: &str, history: &History, verdict: &Verdict) -> Timeline {
     let (mut timeline, spans) =
-        lanes(title, view.history, &|nth| operation_text(view.operation(OpId(nth))));
+        lanes(title, history, &|nth| request_and_reply(history.operation(OpId(nth))));
     timeline.is_checked = verdict.is_ok();
     if let Verdict::Violated(window) = verdict {
         let check = all_checks()

@@ -312,7 +312,7 @@ impl FailureStore<'_> {
         let page = RunPage { commands: by_seed, ..RunPage::of(&timeline) };
         write("run.html", page.to_html_with(excerpt_of(&timeline).as_ref()))?;
         if crate::runner::missing_history(&*suite.system, &report.history).is_none() {
-            write("history.jsonl", sim_runner::history_of(report).to_lines())?;
+            write("history.jsonl", report.history.to_lines())?;
         }
         let options = shrink::Options {
             jobs: self.jobs,

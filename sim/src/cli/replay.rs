@@ -110,7 +110,7 @@ pub fn replay(suites: &[Suite], args: &ReplayArgs) -> Result<u8, Usage> {
         if let Some(why) = missing_history(&*run.suite.system, &report.history) {
             return Err(Usage(format!("cannot write a history of `{}`: {why}", report.scenario)));
         }
-        write(path, sim_runner::history_of(&report).to_lines())?;
+        write(path, report.history.to_lines())?;
     }
     Ok(if report.violation().is_some() { VIOLATION } else { OK })
 }

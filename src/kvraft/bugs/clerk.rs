@@ -1,22 +1,17 @@
 //! Planted bugs in the client.
 
-use crate::compat::commands::to_query;
 use crate::kvraft::clerk::Clerk;
 use crate::kvraft::operation::{KvAnswer, KvQuery};
 use crate::rsm::{Failure, RetryPolicy};
 use bytes::Bytes;
-use kvapi::{Action, Transaction};
-use kvapi::{OpStatus, Precondition, TxnReply};
+use kvapi::{OpKind, OpStatus, Precondition, Txn, TxnReply};
 use labrpc::Index;
 
 impl Clerk {
     /// `ConditionCheckedAtLeader`: tests the condition with a separate read, and drops it from the
     /// write if it holds.
-    pub(crate) async fn check_early(
-        &mut self,
-        mut batch: Vec<Transaction>,
-    ) -> Result<Vec<Transaction>, Failure> {
-        let (_, read) = self.query(KvQuery::Batch(to_query(batch.clone()))).await?;
+    pub(crate) async fn check_early(&mut self, mut batch: Vec<Txn>) -> Result<Vec<Txn>, Failure> {
+        let (_, read) = self.query(KvQuery::Batch(batch.clone())).await?;
         if let KvAnswer::Batch(replies) = read
             && let [TxnReply::Committed(results)] = &replies[..]
             && let [txn] = &mut batch[..]
@@ -32,10 +27,10 @@ impl Clerk {
     /// new sequence number.
     pub(crate) async fn retry_incr_as_new(
         &mut self,
-        batch: Vec<Transaction>,
+        batch: Vec<Txn>,
     ) -> Result<(Index, Vec<TxnReply>), Failure> {
         let has_increment =
-            batch.iter().flat_map(|txn| &txn.ops).any(|op| matches!(op.action, Action::Incr(_)));
+            batch.iter().flat_map(|txn| &txn.ops).any(|op| matches!(op.kind, OpKind::Incr(_)));
         if has_increment {
             let policy = self.0.config;
             self.set_retry_policy(RetryPolicy { deadline: policy.attempt_timeout, ..policy });

@@ -6,8 +6,7 @@ use crate::kvraft::store::expiry::Deadline;
 use crate::kvraft::store::slot::Slot;
 use crate::kvraft::store::txn::run_batch;
 use bytes::Bytes;
-use kvapi::Transaction;
-use kvapi::{Ttl, TxnReply};
+use kvapi::{Ttl, Txn, TxnReply};
 
 impl Kv {
     /// `ExpiredKeyResurrects`: hides an expired key, but leaves its value in the map.
@@ -20,7 +19,7 @@ impl Kv {
     }
 
     /// `BATCH_READS_OLD_STATE`: answers read-only transactions from the state before the batch.
-    pub(crate) fn run_reads_first(&mut self, batch: &[Transaction]) -> Vec<TxnReply> {
+    pub(crate) fn run_reads_first(&mut self, batch: &[Txn]) -> Vec<TxnReply> {
         let mut early_replies = self.read_batch(batch).into_iter();
         run_batch(batch, |txn| match early_replies.next() {
             Some(reply) if txn.is_read_only() => reply,
@@ -29,7 +28,7 @@ impl Kv {
     }
 
     /// `ExecHalfApplied`: executes the first operation of a transaction that aborts.
-    pub(crate) fn execute_first_op(&mut self, txn: &Transaction) {
+    pub(crate) fn execute_first_op(&mut self, txn: &Txn) {
         if let Some(op) = txn.ops.first() {
             _ = self.execute(op, &[], txn);
         }

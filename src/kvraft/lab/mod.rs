@@ -3,13 +3,11 @@
 use super::clerk::Clerk;
 use super::operation::{self, KvAnswer, KvCommand, KvQuery};
 use super::server_config::{KINDS, KvConfig, digest_of_snapshot};
-use super::store::write::KvWrite;
 use crate::raft::{BootError, Node};
 use crate::rsm::lab::{self as adapter, LabService};
 use crate::rsm::{Bug, Failure, LogCommand, Malformed, Observer, ReplicaAnswer, RetryPolicy};
 use futures::future::BoxFuture;
-use kvapi::Transaction;
-use kvapi::{ClockTick, TxnReply};
+use kvapi::{ClockTick, Txn, TxnReply};
 use labrpc::{Env, Index, Kind, NodeId, Time};
 use sim_model::history::{Call, Expect, Reply};
 use sim_model::system::kv::{
@@ -17,7 +15,6 @@ use sim_model::system::kv::{
     LogPosition, LoggedOperation, ReplicaReply,
 };
 use sim_model::system::{BugInfo, PeerSetup};
-use sim_model::{KvCall, LoggedCall};
 
 /// This repository's key/value store, for [`adapter::SimAdapter`].
 pub struct ShardlabKv;
@@ -74,11 +71,7 @@ impl KvSystem for ShardlabKv {
         true
     }
 
-    fn decode_command(&self, group: u32, bytes: &[u8]) -> Option<LoggedOperation> {
-        only(self.decode_calls(group, bytes))?.into_operation()
-    }
-
-    fn decode_calls(&self, _: u32, bytes: &[u8]) -> Vec<LoggedCall> {
+    fn decode_calls(&self, _: u32, bytes: &[u8]) -> Vec<LoggedOperation> {
         match labgob::decode(bytes) {
             Ok(LogCommand::Operate { session, seq, command }) => {
                 to_calls([session.0, seq], command, false)
@@ -89,7 +82,7 @@ impl KvSystem for ShardlabKv {
 
     fn decode_ticks(&self, _: u32, bytes: &[u8]) -> Vec<(Option<u32>, ClockTick)> {
         match labgob::decode(bytes) {
-            Ok(LogCommand::Sessionless(KvWrite::Tick(tick))) => vec![(None, tick)],
+            Ok(LogCommand::Sessionless(KvCommand::Tick(tick))) => vec![(None, tick)],
             _ => Vec::new(),
         }
     }
@@ -117,13 +110,12 @@ impl KvClerk for LabClerk {
 
     fn call_batch(
         &mut self,
-        batch: Vec<Transaction>,
+        batch: Vec<Txn>,
         deadline: Time,
     ) -> BoxFuture<'_, Result<Vec<ClerkReply>, CallError>> {
         Box::pin(async move {
             self.set_deadline(deadline);
-            let (at, replies) =
-                self.clerk.run_batch(batch).await.map_err(adapter::to_call_error)?;
+            let (at, replies) = self.clerk.transact(batch).await.map_err(adapter::to_call_error)?;
             Ok(replies.into_iter().map(|reply| self.reply(at, Reply::Txn(reply))).collect())
         })
     }
@@ -218,23 +210,27 @@ pub(crate) fn to_command(call: Call) -> Option<KvCommand> {
 }
 
 /// The inverse of [`to_command`]. A tick has no call, and a batch one for each transaction.
-pub(crate) fn to_calls(id: [u64; 2], command: KvWrite, has_receipt: bool) -> Vec<LoggedCall> {
-    let logged = |call| LoggedCall { id, call, has_receipt };
+pub(crate) fn to_calls(
+    id: [u64; 2],
+    command: KvCommand,
+    has_receipt: bool,
+) -> Vec<LoggedOperation> {
+    let logged = |call| LoggedOperation { id, call, has_receipt };
     let call = match command {
-        KvWrite::Put { key, value } => KvCall::Put { key, value },
-        KvWrite::Append { key, value } => KvCall::Append { key, value },
-        KvWrite::Delete { key } => KvCall::Delete { key },
-        KvWrite::Cas { key, expect, value } => {
+        KvCommand::Put { key, value } => Call::Put { key, value },
+        KvCommand::Append { key, value } => Call::Append { key, value },
+        KvCommand::Delete { key } => Call::Delete { key },
+        KvCommand::Cas { key, expect, value } => {
             let expect = match expect {
                 operation::Expect::Value(value) => Expect::Value(value),
                 operation::Expect::Version(version) => Expect::Version(version),
                 operation::Expect::Present => Expect::Present,
             };
-            KvCall::Cas { key, expect, value }
+            Call::Cas { key, expect, value }
         }
-        KvWrite::Batch(batch) => return batch.into_iter().map(KvCall::Txn).map(logged).collect(),
-        KvWrite::Cancel { key } => KvCall::Txn(KvWrite::logged_cancellation(&key)),
-        KvWrite::Tick(_) => return Vec::new(),
+        KvCommand::Batch(batch) => return batch.into_iter().map(Call::Txn).map(logged).collect(),
+        KvCommand::Cancel { key } => Call::Txn(KvCommand::logged_cancellation(&key)),
+        KvCommand::Tick(_) => return Vec::new(),
     };
     vec![logged(call)]
 }

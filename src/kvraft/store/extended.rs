@@ -1,4 +1,4 @@
-//! How the store executes the extended operations of [`kvapi::Action`].
+//! How the store executes the extended operations of [`kvapi::OpKind`].
 
 use super::change_log::KindRef;
 use super::edits::Totals;

@@ -3,18 +3,17 @@
 use crate::kvraft::machine::Kv;
 use crate::kvraft::operation::KvReply;
 use bytes::Bytes;
-use kvapi::Ttl;
-use kvapi::{Action, Transaction};
+use kvapi::{OpKind, Ttl, Txn};
 
 /// Whether a transaction can write a value. An overwrite counts, because the log keeps both values.
-pub fn adds_data(txn: &Transaction) -> bool {
-    txn.ops.iter().any(|op| match op.action {
-        Action::Read | Action::Delete | Action::Touch(_) => false,
-        Action::Require { .. } | Action::Clear { .. } => false,
-        Action::Set { ttl, .. } => ttl != Ttl::Millis(0),
-        Action::Append(_) | Action::Prepend(_) | Action::SetRange { .. } => true,
-        Action::Incr(_) | Action::IncrUnsigned(_) | Action::DecrUnsigned(_) => true,
-        Action::AddDecimal(_) | Action::CopyPrevious => true,
+pub fn adds_data(txn: &Txn) -> bool {
+    txn.ops.iter().any(|op| match op.kind {
+        OpKind::Read | OpKind::Delete | OpKind::Touch(_) => false,
+        OpKind::Require { .. } | OpKind::Clear { .. } => false,
+        OpKind::Set { ttl, .. } => ttl != Ttl::Millis(0),
+        OpKind::Append(_) | OpKind::Prepend(_) | OpKind::SetRange { .. } => true,
+        OpKind::Incr(_) | OpKind::IncrUnsigned(_) | OpKind::DecrUnsigned(_) => true,
+        OpKind::AddDecimal(_) | OpKind::CopyPrevious => true,
     })
 }
 

@@ -5,7 +5,8 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `write.rs` | the internal form of a command, and its size limits |
+//! | `limits.rs` | the size limits of commands and queries |
+//! | `encoding.rs` | the form of a command in logs and messages |
 //! | `slot.rs` | the value and metadata of one key |
 //! | `edits.rs` | how a key is set or removed |
 //! | `scan.rs` | prefix scans |
@@ -17,12 +18,13 @@
 
 pub(super) mod change_log;
 pub(super) mod edits;
+mod encoding;
 pub(crate) mod expiry;
 mod extended;
 pub(crate) mod growth;
+pub(crate) mod limits;
 mod scan;
 pub(super) mod slot;
 pub(super) mod snapshot;
 pub(crate) mod ticker;
 pub(super) mod txn;
-pub(crate) mod write;

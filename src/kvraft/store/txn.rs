@@ -3,16 +3,18 @@
 //! A transaction is part of one log entry, so no other command can come between its operations.
 
 use super::change_log::KindRef;
-use super::write::check_batch;
+use super::limits::check_batch;
 use crate::kvraft::machine::Kv;
 use crate::rsm::bugs::bug;
 use bytes::Bytes;
-use kvapi::{Action, KeyOp, Transaction};
-use kvapi::{KeyInfo, MAX_BATCH_BYTES, MAX_VALUE, OpResult, OpStatus, Precondition, Ttl, TxnReply};
+use kvapi::{
+    KeyInfo, MAX_BATCH_BYTES, MAX_VALUE, OpKind, OpResult, OpStatus, Precondition, Ttl, Txn, TxnOp,
+    TxnReply,
+};
 
 impl Kv {
     /// Executes transactions in order, until their replies are large enough.
-    pub(crate) fn execute_batch(&mut self, batch: &[Transaction]) -> Vec<TxnReply> {
+    pub(crate) fn execute_batch(&mut self, batch: &[Txn]) -> Vec<TxnReply> {
         if batch.len() > 1 {
             self.map.preload(batch.iter().filter_map(|txn| Some(&txn.ops.first()?.key)), |it| {
                 it.value()
@@ -22,7 +24,7 @@ impl Kv {
         run_batch(batch, |txn| self.execute_txn(txn))
     }
 
-    pub(crate) fn execute_txn(&mut self, txn: &Transaction) -> TxnReply {
+    pub(crate) fn execute_txn(&mut self, txn: &Txn) -> TxnReply {
         if !self.guards_hold(txn) {
             bug!(self, ExecHalfApplied => self.execute_first_op(txn));
             return TxnReply::Aborted;
@@ -35,7 +37,7 @@ impl Kv {
                 result.status = OpStatus::ConditionFailed;
             } else if result.status == OpStatus::Done {
                 result.status = self.execute(op, &txn.ops[..nth], txn);
-                if let Action::Require { next, .. } = op.action
+                if let OpKind::Require { next, .. } = op.kind
                     && result.status != OpStatus::Done
                 {
                     resume = (nth + 1).saturating_add(next as usize);
@@ -47,7 +49,7 @@ impl Kv {
 
     /// Like [`Kv::execute_batch`], but every operation counts as a read. Runs no transaction of a
     /// batch that exceeds a limit, because the reply might not fit into a message.
-    pub(crate) fn read_batch(&self, batch: &[Transaction]) -> Vec<TxnReply> {
+    pub(crate) fn read_batch(&self, batch: &[Txn]) -> Vec<TxnReply> {
         if check_batch(batch).is_err() {
             return Vec::new();
         }
@@ -60,13 +62,13 @@ impl Kv {
         })
     }
 
-    fn guards_hold(&self, txn: &Transaction) -> bool {
+    fn guards_hold(&self, txn: &Txn) -> bool {
         let revision = |key| self.slot(key).map_or(0, |slot| slot.revision);
         txn.guards.iter().all(|guard| revision(&guard.key) == guard.revision)
     }
 
     /// Reads the key of an operation and tests its condition.
-    fn examine(&self, op: &KeyOp) -> OpResult {
+    fn examine(&self, op: &TxnOp) -> OpResult {
         let slot = self.slot(&op.key);
         let slot = slot.as_deref();
         let holds = match op.condition {
@@ -93,41 +95,41 @@ impl Kv {
     }
 
     /// Executes an operation whose condition holds. It follows the `earlier` operations of `txn`.
-    pub(crate) fn execute(&mut self, op: &KeyOp, earlier: &[KeyOp], txn: &Transaction) -> OpStatus {
+    pub(crate) fn execute(&mut self, op: &TxnOp, earlier: &[TxnOp], txn: &Txn) -> OpStatus {
         let key = &op.key;
         let done_if = |holds| if holds { OpStatus::Done } else { OpStatus::ConditionFailed };
-        match op.action {
-            Action::Read => {}
-            Action::Delete
-            | Action::Set { ttl: Ttl::Millis(0), .. }
-            | Action::Touch(Ttl::Millis(0)) => _ = self.remove(key, KindRef::Delete),
-            Action::Set { ref value, flags, ttl } => _ = self.set(key, value, flags, ttl),
-            Action::Append(ref more) | Action::Prepend(ref more)
+        match op.kind {
+            OpKind::Read => {}
+            OpKind::Delete
+            | OpKind::Set { ttl: Ttl::Millis(0), .. }
+            | OpKind::Touch(Ttl::Millis(0)) => _ = self.remove(key, KindRef::Delete),
+            OpKind::Set { ref value, flags, ttl } => _ = self.set(key, value, flags, ttl),
+            OpKind::Append(ref more) | OpKind::Prepend(ref more)
                 if self.size_after_adding(key, more) > MAX_VALUE =>
             {
                 return OpStatus::ValueTooLarge;
             }
-            Action::Append(ref more) => _ = self.append(key, more),
-            Action::Prepend(ref more) => self.prepend(key, more),
-            Action::Touch(ttl) => self.touch(key, ttl),
-            Action::Incr(by) => {
+            OpKind::Append(ref more) => _ = self.append(key, more),
+            OpKind::Prepend(ref more) => self.prepend(key, more),
+            OpKind::Touch(ttl) => self.touch(key, ttl),
+            OpKind::Incr(by) => {
                 let add = |number: i64| number.checked_add(by).map(i128::from);
                 return self.count(key, parse_signed, add);
             }
-            Action::IncrUnsigned(by) => {
+            OpKind::IncrUnsigned(by) => {
                 return self.count(key, parse_unsigned, |n| Some(n.wrapping_add(by).into()));
             }
-            Action::DecrUnsigned(by) => {
+            OpKind::DecrUnsigned(by) => {
                 return self.count(key, parse_unsigned, |n| Some(n.saturating_sub(by).into()));
             }
-            Action::Require { ref test, .. } => return done_if(self.meets(key, test)),
-            Action::SetRange { offset, ref bytes } => return self.set_range(key, offset, bytes),
-            Action::AddDecimal(ref amount) => return self.add_decimal(key, amount),
-            Action::CopyPrevious => {
+            OpKind::Require { ref test, .. } => return done_if(self.meets(key, test)),
+            OpKind::SetRange { offset, ref bytes } => return self.set_range(key, offset, bytes),
+            OpKind::AddDecimal(ref amount) => return self.add_decimal(key, amount),
+            OpKind::CopyPrevious => {
                 return done_if(earlier.last().and_then(|it| self.copy(&it.key, key)).is_some());
             }
-            Action::Clear { listed, .. } if txn.as_clear().is_some() => self.clear(listed),
-            Action::Clear { .. } => return OpStatus::ConditionFailed,
+            OpKind::Clear { listed, .. } if txn.as_clear().is_some() => self.clear(listed),
+            OpKind::Clear { .. } => return OpStatus::ConditionFailed,
         }
         OpStatus::Done
     }
@@ -152,10 +154,7 @@ impl Kv {
 
 /// Runs transactions until their replies contain [`MAX_BATCH_BYTES`] of values. A reply must fit
 /// into one message, and the session keeps a copy.
-pub(crate) fn run_batch(
-    batch: &[Transaction],
-    mut run: impl FnMut(&Transaction) -> TxnReply,
-) -> Vec<TxnReply> {
+pub(crate) fn run_batch(batch: &[Txn], mut run: impl FnMut(&Txn) -> TxnReply) -> Vec<TxnReply> {
     let mut replies = Vec::with_capacity(batch.len());
     let mut size = 0;
     for txn in batch {
@@ -172,11 +171,11 @@ pub(crate) fn run_batch(
 }
 
 /// Runs the operations of a transaction, except those whose values no longer fit into the reply.
-fn run_ops(txn: &Transaction, mut run: impl FnMut(usize, &KeyOp) -> OpResult) -> TxnReply {
+fn run_ops(txn: &Txn, mut run: impl FnMut(usize, &TxnOp) -> OpResult) -> TxnReply {
     let mut size = 0;
     let results = txn.ops.iter().enumerate().map(|(nth, op)| {
         if op.returns_value && size >= MAX_BATCH_BYTES {
-            let read = run(nth, &KeyOp::new(op.key.clone(), Action::Read));
+            let read = run(nth, &TxnOp::new(op.key.clone(), OpKind::Read));
             // A key that does not exist adds no value to the reply.
             if read.before.is_some() {
                 return OpResult { status: OpStatus::ReplyTooLarge, ..read };

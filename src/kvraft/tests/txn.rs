@@ -125,7 +125,7 @@ fn a_time_to_live_begins_at_the_next_tick_and_no_interval_counts_twice() {
     assert_eq!((kv.clock(), ttl(&mut kv, "k")), (5_000, Some(2)));
     tick(&mut kv, 5_000, 6_999);
     assert_eq!(ttl(&mut kv, "k"), Some(1));
-    assert!(Kv::is_internal(&KvCommand::Tick(ClockTick { from: 6_999, to: 7_000 })));
+    assert!(Kv::admit(&KvCommand::Tick(ClockTick { from: 6_999, to: 7_000 })).unwrap().is_internal);
     tick(&mut kv, 6_999, 7_000);
     assert_eq!((kv.len(), kv.clock_status()), (0, None));
 }
@@ -257,7 +257,7 @@ fn a_restored_store_equals_the_original() {
 #[test]
 fn the_zeros_of_a_small_command_count_towards_a_checkpoint() {
     let mut replica = Replica::<Kv>::new(ServiceConfig::default(), ServiceConfig::default());
-    let write = kvapi::ExtendedOp::SetRange { offset: 9_000, bytes: "x".into() }.on("k");
+    let write = TxnOp::new("k", kvapi::OpKind::SetRange { offset: 9_000, bytes: "x".into() });
     let command = KvCommand::Batch(vec![write.into()]);
     let entry = LogCommand::Operate { session: SessionId(1), seq: 1, command };
     replica.apply(Index(2), &labgob::encode(&entry).unwrap());

@@ -7,9 +7,9 @@
 //! A clerk waits for a slow leader in the same way, except that it repeats the request itself.
 
 use super::{FinalResponse, ServiceClerk, encoded};
-use crate::compat::out_of_space::decode_response;
 use crate::pacing::{LARGE_MESSAGE, LONGEST_DELAY, await_reply, longest_crossing};
 use crate::rsm::machine::StateMachine;
+use crate::rsm::message::decode_response;
 use crate::rsm::message::{EXPORT, Request, Response};
 use bytes::Bytes;
 use futures::StreamExt;

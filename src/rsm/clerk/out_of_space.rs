@@ -8,7 +8,7 @@
 //! Cancellations take up space too, so for a while the clerk asks before it sends more data.
 
 use super::{Failure, FinalResponse, ServiceClerk};
-use crate::rsm::machine::{SizeRefusal, StateMachine, TooLarge};
+use crate::rsm::machine::{StateMachine, TooLarge};
 use crate::rsm::message::{ROOM, Request, Response, RoomReport};
 use crate::rsm::storage::cost;
 use bytes::Bytes;
@@ -61,7 +61,7 @@ impl<M: StateMachine> ServiceClerk<M> {
 
     /// Fails, without sending the command, if the leader would refuse it as it did the last one.
     pub(crate) async fn check_room(&mut self, command: &M::Command) -> Result<(), Failure> {
-        if self.cautious_until == Time::ZERO || !M::adds_data(command) {
+        if self.cautious_until == Time::ZERO || !M::admit(command)?.adds_data {
             return Ok(());
         }
         let now = self.env.now();
@@ -71,7 +71,7 @@ impl<M: StateMachine> ServiceClerk<M> {
             && let Some(report) = RoomReport::ask(&self.env, self.presumed_leader(), deadline).await
             && cost(size) > report.refuses_above
         {
-            return Err(SizeRefusal::OutOfSpace { size: size as u64 }.into_released().into());
+            return Err(TooLarge::out_of_space(size).into());
         }
         self.cautious_until = Time::ZERO;
         Ok(())

@@ -1,6 +1,6 @@
 //! Describes the requests and responses of any service, for recordings.
 
-use crate::rsm::message::ServerReply;
+use crate::rsm::message::OUT_OF_SPACE;
 use crate::rsm::{Request, Response};
 use labrpc::Direction;
 
@@ -14,10 +14,8 @@ pub fn describe(direction: Direction, body: &[u8]) -> Option<String> {
             }
             _ => None,
         },
-        Direction::Reply => match ServerReply::decode_with(body, labgob::decode_prefix)? {
-            ServerReply::Response(decoded) => response(decoded),
-            ServerReply::OutOfSpace => Some("no room".into()),
-        },
+        Direction::Reply if body == OUT_OF_SPACE => Some("no room".into()),
+        Direction::Reply => response(labgob::decode_prefix(body).ok()?),
     }
 }
 

@@ -6,10 +6,11 @@
 
 use super::Driver;
 use crate::bugs::bug;
-use crate::rsm::machine::StateMachine;
-use crate::rsm::message::{ROOM, Response, RoomReport, ServerReply};
+use crate::rsm::machine::{CommandInfo, StateMachine};
+use crate::rsm::message::{OUT_OF_SPACE, ROOM, Response, RoomReport};
 use crate::rsm::pending_replies::OperationKey;
 use crate::rsm::storage::{Room, cost};
+use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
@@ -108,19 +109,18 @@ impl<M: StateMachine> Driver<M> {
         &mut self,
         key: OperationKey,
         request: &labrpc::Request,
-        command: &M::Command,
+        command: CommandInfo,
     ) -> bool {
-        let adds =
-            M::adds_data(command) || bug!(self.env.tuning(), room::FULL_STORE_REFUSES_DELETES);
+        let adds = command.adds_data || bug!(self.env.tuning(), room::FULL_STORE_REFUSES_DELETES);
         let is_new = || !self.admission.unapplied.contains_key(&key);
         if !(self.admission.room.is_known() && adds && is_new() && self.node.state().1) {
             return true;
         }
-        let cost = cost(request.body.len() + M::generated_bytes(command) as usize);
+        let cost = cost(request.body.len() + command.generated_bytes as usize);
         let limits = self.cost_limits(cost);
         if cost > limits.ever || cost > limits.now && self.admission.has_waited_long(self.env.now())
         {
-            self.env.reply(request, ServerReply::<(), ()>::OutOfSpace.encode());
+            self.env.reply(request, Bytes::from_static(OUT_OF_SPACE));
         } else if cost > limits.now {
             self.respond(request, Response::Busy);
         } else {
@@ -141,7 +141,7 @@ impl<M: StateMachine> Driver<M> {
         size: usize,
         open: usize,
     ) -> bool {
-        if self.admission.room.is_known() && M::adds_data(command) {
+        if self.admission.room.is_known() && M::admit(command).is_ok_and(|it| it.adds_data) {
             let with_open = cost(size) * (open as u64 + 1);
             if with_open > self.cost_limits(with_open).now {
                 return false;
@@ -213,7 +213,7 @@ impl<M: StateMachine> Driver<M> {
             may_grow,
             is_exhausted: room.is_exhausted() || !room.can_log(),
             refuses_above,
-            part_sizes: self.replica.machine().part_sizes(),
+            part_sizes: self.replica.part_sizes(),
         };
         self.env.reply(request, labgob::encode(&report).expect("a report is small"));
     }

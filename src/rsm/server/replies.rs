@@ -4,7 +4,7 @@ use super::{Driver, Waiter};
 use crate::raft::{self, Index, ProposeError, Term};
 use crate::rsm::bugs::bug;
 use crate::rsm::machine::{StateMachine, TooLarge};
-use crate::rsm::message::{Response, ServerReply};
+use crate::rsm::message::Response;
 use crate::rsm::pending_replies::OperationKey;
 use crate::rsm::sessions::ApplyOutcome;
 use labrpc::NodeId;
@@ -130,7 +130,8 @@ impl<M: StateMachine> Driver<M> {
         if self.replica.view().check().is_err() {
             return;
         }
-        self.env.reply(request, ServerReply::Response(response).encode());
+        let bytes = labgob::encode(&response).expect("responses are far below the limit");
+        self.env.reply(request, bytes);
     }
 }
 

@@ -1,7 +1,6 @@
 //! Planted bugs in a group's state machine. This code is wrong on purpose.
 
 use crate::kvraft::operation::{KvCommand, KvQuery};
-use crate::kvraft::store::write::KvWrite;
 use crate::rsm::machine::StateMachine;
 use crate::rsm::sessions::{ApplyOutcome, SessionId};
 use crate::shardkv::machine::ShardKv;
@@ -32,11 +31,11 @@ impl ShardKv {
         &self,
         index: Index,
         by: (SessionId, u64),
-        command: &KvWrite,
+        command: &KvCommand,
         token: Option<&Bytes>,
     ) -> ApplyOutcome<GroupReply> {
         let at = (self.config.group, index);
-        let outcome = Shard::empty().execute_once(at, by, self.config.sessions, command, token);
+        let outcome = Shard::empty().apply_once(at, by, self.config.sessions, command, token);
         outcome.map(GroupReply::Done)
     }
 

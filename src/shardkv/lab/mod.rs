@@ -4,10 +4,9 @@
 use super::bugs::Bug;
 use super::clerk::{self, Clerk, ReplicaRead};
 use super::migration::Timing;
-use super::operation::GroupQuery;
+use super::operation::{GroupCommand, GroupQuery};
 use super::server_config::{GroupConfig, KINDS, MIGRATION_KINDS, digest_of_snapshot};
 use super::settings::GroupSettings;
-use super::store::write::GroupWrite;
 use crate::kvraft::lab::{only, to_calls, to_command, txn_reply, write_reply};
 use crate::kvraft::operation::KvCommand;
 use crate::operations;
@@ -19,10 +18,10 @@ use crate::shardmaster::lab::ControllerClerk;
 use crate::shardmaster::{self, GroupId, ShardId};
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use kvapi::ClockTick;
-use kvapi::Transaction;
+use kvapi::{ClockTick, Txn};
 use labrpc::settings;
 use labrpc::{Env, Kind, NodeId, Time};
+use sim_model::OperatedCluster;
 use sim_model::history::{Call, Reply};
 use sim_model::plan::Knobs;
 use sim_model::system::controller::{Controller, ControllerSystem};
@@ -31,7 +30,6 @@ use sim_model::system::kv::{
     LogPosition, LoggedOperation, ReplicaReply,
 };
 use sim_model::system::{BugInfo, PeerSetup};
-use sim_model::{LoggedCall, OperatedCluster};
 use std::time::Duration;
 
 /// This repository's sharded store, for [`adapter::SimAdapter`].
@@ -150,21 +148,18 @@ impl KvSystem for ShardlabShards {
         true
     }
 
-    fn decode_command(&self, group: u32, bytes: &[u8]) -> Option<LoggedOperation> {
-        only(self.decode_calls(group, bytes))?.into_operation()
-    }
-
-    fn decode_calls(&self, group: u32, bytes: &[u8]) -> Vec<LoggedCall> {
+    fn decode_calls(&self, group: u32, bytes: &[u8]) -> Vec<LoggedOperation> {
         // The controller's commands might decode as commands of the store.
         if group == MASTER {
             return Vec::new();
         }
         match labgob::decode(bytes) {
-            Ok(LogCommand::Operate { session, seq, command: GroupWrite::Client(command) }) => {
+            Ok(LogCommand::Operate { session, seq, command: GroupCommand::Client(command) }) => {
                 to_calls([session.0, seq], command, false)
             }
             Ok(LogCommand::Operate {
-                command: GroupWrite::ClientOnce { token, command }, ..
+                command: GroupCommand::ClientOnce { token, command },
+                ..
             }) => {
                 // No sequence number is that high.
                 to_calls([digest::of(&(command.key(), token)), u64::MAX], command, true)
@@ -175,7 +170,7 @@ impl KvSystem for ShardlabShards {
 
     fn decode_ticks(&self, group: u32, bytes: &[u8]) -> Vec<(Option<u32>, ClockTick)> {
         match labgob::decode(bytes) {
-            Ok(LogCommand::Sessionless(GroupWrite::Ticks(ticks))) if group != MASTER => {
+            Ok(LogCommand::Sessionless(GroupCommand::Ticks(ticks))) if group != MASTER => {
                 ticks.into_iter().map(|(shard, tick)| (Some(shard.0), tick)).collect()
             }
             _ => Vec::new(),
@@ -237,13 +232,12 @@ impl KvClerk for LabClerk {
 
     fn call_batch(
         &mut self,
-        batch: Vec<Transaction>,
+        batch: Vec<Txn>,
         deadline: Time,
     ) -> BoxFuture<'_, Result<Vec<ClerkReply>, CallError>> {
         Box::pin(async move {
             self.set_deadline(deadline);
-            let (at, replies) =
-                self.clerk.run_batch(batch).await.map_err(adapter::to_call_error)?;
+            let (at, replies) = self.clerk.transact(batch).await.map_err(adapter::to_call_error)?;
             let reply = |reply| ClerkReply { reply, positions: vec![to_position(at)] };
             Ok(replies.into_iter().map(Reply::Txn).map(reply).collect())
         })

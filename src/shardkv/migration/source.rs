@@ -3,12 +3,11 @@
 use super::Timing;
 use crate::rsm::{Request, Response, ServiceClerk};
 use crate::shardkv::bugs::bug;
-use crate::shardkv::machine::ShardKvMachine;
+use crate::shardkv::machine::ShardKv;
 use crate::shardkv::operation::{GroupAnswer, GroupCommand, GroupQuery, GroupReply};
 use crate::shardkv::server_config::MIGRATION_KINDS;
 use crate::shardkv::settings::{GroupSettings, MAX_PIECE};
 use crate::shardkv::shard::ShardSource;
-use crate::shardkv::store::write::GroupWrite;
 use crate::shardmaster::{self, ConfigNum, ShardId, ShardMaster};
 use bytes::Bytes;
 use labrpc::{Env, Event, NodeId, Time};
@@ -27,7 +26,7 @@ const MISSING_REPORT_AFTER: u32 = 7;
 pub struct SourceClient {
     pub env: Env,
     pub config: GroupSettings,
-    pub clerk: ServiceClerk<ShardKvMachine>,
+    pub clerk: ServiceClerk<ShardKv>,
     /// Asked for the new servers of the source group if the old ones do not answer.
     pub master: ServiceClerk<ShardMaster>,
     pub source: ShardSource,
@@ -92,7 +91,7 @@ impl SourceClient {
 
     /// Repeats the delete command until the source acknowledges it.
     pub async fn delete(&mut self, shard: ShardId) {
-        let command = GroupWrite::DeleteFrozenCopy { shard, config: self.source.config };
+        let command = GroupCommand::DeleteFrozenCopy { shard, config: self.source.config };
         // No client waits for a deletion, and each repetition after its commit adds an entry.
         let policy = &mut self.timing.retry_policy;
         let patient = (policy.attempt_timeout * 4).min(policy.deadline / 2);

@@ -4,7 +4,6 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `write.rs` | the internal form of a command |
 //! | `moving.rs` | how a shard is encoded and decoded piece by piece |
 //! | `snapshot.rs` | the format of a group's snapshot |
 //! | `receipts.rs` | duplicate detection for a command that several clients have sent |
@@ -16,4 +15,3 @@ mod expiry;
 pub(super) mod moving;
 pub(crate) mod receipts;
 mod snapshot;
-pub(crate) mod write;

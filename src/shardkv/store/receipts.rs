@@ -9,7 +9,6 @@
 //! Receipts move with their shard, like sessions.
 
 use crate::kvraft::operation::{KvCommand, KvReply};
-use crate::kvraft::store::write::KvWrite;
 use crate::rsm::digest;
 use crate::rsm::machine::Malformed;
 use crate::rsm::snapshot_codec as codec;
@@ -56,10 +55,6 @@ impl Receipts {
     /// The log index and the reply of the command with this token and the same key; `None` if there
     /// is no receipt. If the token belongs to another command, the reply says so.
     pub fn find(&self, token: &Bytes, command: &KvCommand) -> Option<(Index, Executed)> {
-        self.find_write(token, &command.clone().into())
-    }
-
-    pub(crate) fn find_write(&self, token: &Bytes, command: &KvWrite) -> Option<(Index, Executed)> {
         let receipt = self.table.get(&id(token, command))?;
         let mut executed = receipt.executed.clone();
         if receipt.command != digest::of(command) {
@@ -73,16 +68,6 @@ impl Receipts {
         &mut self,
         token: &Bytes,
         command: &KvCommand,
-        index: Index,
-        executed: &Executed,
-    ) {
-        self.record_write(token, &command.clone().into(), index, executed);
-    }
-
-    pub(crate) fn record_write(
-        &mut self,
-        token: &Bytes,
-        command: &KvWrite,
         index: Index,
         executed: &Executed,
     ) {
@@ -153,7 +138,7 @@ impl Receipts {
     }
 }
 
-fn id(token: &Bytes, command: &KvWrite) -> ReceiptId {
+fn id(token: &Bytes, command: &KvCommand) -> ReceiptId {
     (digest::of(command.key()), token.clone())
 }
 

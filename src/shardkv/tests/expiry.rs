@@ -41,7 +41,7 @@ fn a_client_cannot_advance_a_clock() {
     let ticks = GroupCommand::Ticks(vec![(ShardId(0), TICK)]);
     for command in [GroupCommand::Client(KvCommand::Tick(TICK)), ticks] {
         group.apply_once(1, 1, &command);
-        assert!(!ShardKv::is_idempotent(&command));
+        assert!(!ShardKv::admit(&command).unwrap().is_idempotent);
     }
     assert_eq!(group.state.digest(), digest);
 }

@@ -356,7 +356,7 @@ fn a_command_with_a_token_is_executed_once_across_sessions_and_moves() {
         token: vec![b't'; MAX_TOKEN + 1].into(),
         command: kv::KvCommand::Delete { key: bytes("k") },
     };
-    assert!(ShardKv::check_size(&long).is_err() && ShardKv::check_size(&once("y")).is_ok());
+    assert!(ShardKv::admit(&long).is_err() && ShardKv::admit(&once("y")).is_ok());
 }
 
 #[test]
@@ -476,8 +476,15 @@ fn the_status_counts_the_keys_of_each_served_shard() {
 fn only_idempotent_commands_need_no_session() {
     let (mut one, _) = two_groups();
     let delete = GroupCommand::DeleteFrozenCopy { shard: ShardId(0), config: ConfigNum(1) };
-    assert!(ShardKv::is_idempotent(&delete) && !ShardKv::is_idempotent(&append(0, "x")));
-    assert!(!ShardKv::is_idempotent(&GroupCommand::AdoptConfig(configuration(2, [2; 4]))));
+    assert!(
+        ShardKv::admit(&delete).unwrap().is_idempotent
+            && !ShardKv::admit(&append(0, "x")).unwrap().is_idempotent
+    );
+    assert!(
+        !ShardKv::admit(&GroupCommand::AdoptConfig(configuration(2, [2; 4])))
+            .unwrap()
+            .is_idempotent
+    );
     let digest = one.state.digest();
     assert_eq!(
         one.apply_once(5, 9, &GroupCommand::AdoptConfig(configuration(2, [2; 4]))),

@@ -168,7 +168,7 @@ fn a_group_with_new_servers_keeps_its_shards() {
     );
     let too_many =
         MasterCommand::SetServers { group: GroupId(1), servers: vec![NodeId(1); MAX_SERVERS + 1] };
-    assert!(ShardMaster::check_size(&too_many).is_err());
+    assert!(ShardMaster::admit(&too_many).is_err());
 }
 
 fn random(rng: &mut Rng, shards: u32) -> MasterCommand {

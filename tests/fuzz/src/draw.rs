@@ -18,6 +18,13 @@ pub fn draw<T: DeserializeOwned>(tape: &mut Tape<'_>) -> T {
     T::deserialize(Drawn(tape)).expect("the types of messages accept all generated values")
 }
 
+/// Like [`draw`], for a type with transactions. `None` if the tape gives an operation in a form
+/// that its encoding never has.
+pub fn try_draw<T: DeserializeOwned>(tape: &mut Tape<'_>) -> Option<T> {
+    let drawn = T::deserialize(Drawn(tape));
+    drawn.inspect_err(|why| assert!(why.to_string().contains("must be a `Prepend`"), "{why}")).ok()
+}
+
 struct Drawn<'t, 'a>(&'t mut Tape<'a>);
 
 macro_rules! numbers {

@@ -5,7 +5,7 @@
 //!   to the same value.
 //! * The number of bytes limits the memory use of decoding, even if decoding fails: see [`bound`].
 
-use super::draw::draw;
+use super::draw::try_draw;
 use super::gauge::peak_memory_of;
 use super::tape::Tape;
 use serde::Serialize;
@@ -13,7 +13,6 @@ use serde::de::DeserializeOwned;
 use shardlab::raft::message::Message;
 use shardlab::raft::storage::Record;
 use shardlab::rsm::{LogCommand, Request, Response};
-use shardlab::{GroupWrite, KvWrite};
 use shardlab::{kvraft, shardkv, shardmaster};
 use std::fmt::Debug;
 
@@ -23,12 +22,9 @@ type Case = (&'static str, fn(&mut Tape<'_>));
 const CASES: [Case; 11] = [
     ("a message of Raft", check::<Message>),
     ("a record of Raft", check::<Record>),
-    (
-        "a request to kvraft",
-        check_as::<Request<kvraft::KvCommand, kvraft::KvQuery>, Request<KvWrite, kvraft::KvQuery>>,
-    ),
+    ("a request to kvraft", check::<Request<kvraft::KvCommand, kvraft::KvQuery>>),
     ("a response of kvraft", check::<Response<kvraft::KvReply, kvraft::KvAnswer>>),
-    ("a command of kvraft", check_as::<LogCommand<kvraft::KvCommand>, LogCommand<KvWrite>>),
+    ("a command of kvraft", check::<LogCommand<kvraft::KvCommand>>),
     (
         "a request to shardmaster",
         check::<Request<shardmaster::MasterCommand, shardmaster::MasterQuery>>,
@@ -38,15 +34,9 @@ const CASES: [Case; 11] = [
         check::<Response<shardmaster::MasterReply, shardmaster::ShardConfig>>,
     ),
     ("a command of shardmaster", check::<LogCommand<shardmaster::MasterCommand>>),
-    (
-        "a request to shardkv",
-        check_as::<
-            Request<shardkv::GroupCommand, shardkv::GroupQuery>,
-            Request<GroupWrite, shardkv::GroupQuery>,
-        >,
-    ),
+    ("a request to shardkv", check::<Request<shardkv::GroupCommand, shardkv::GroupQuery>>),
     ("a response of shardkv", check::<Response<shardkv::GroupReply, shardkv::GroupAnswer>>),
-    ("a command of shardkv", check_as::<LogCommand<shardkv::GroupCommand>, LogCommand<GroupWrite>>),
+    ("a command of shardkv", check::<LogCommand<shardkv::GroupCommand>>),
 ];
 
 /// Checks the properties for one input.
@@ -65,27 +55,18 @@ pub fn bound(bytes: usize) -> usize {
 }
 
 fn check<T: DeserializeOwned + Serialize + PartialEq + Debug>(tape: &mut Tape<'_>) {
-    check_as::<T, T>(tape);
-}
-
-/// A client sends a `T`, and a server decodes it as an `S`.
-fn check_as<T, S>(tape: &mut Tape<'_>)
-where
-    T: DeserializeOwned + Serialize + PartialEq + Debug,
-    S: DeserializeOwned + Serialize + PartialEq + Debug,
-{
     if tape.below(4) == 0 {
-        return settles::<S>(&tape.all());
+        return settles::<T>(&tape.all());
     }
-    let value: T = draw(tape);
+    let Some(value) = try_draw::<T>(tape) else { return };
     let mut bytes = labgob::encode(&value).expect("generated values are small");
     assert_eq!(labgob::decode::<T>(&bytes).expect("the value was just encoded"), value);
-    labgob::decode::<S>(&bytes).expect("a server reads what a client writes");
-    let cut = labgob::decode::<S>(&bytes[..bytes.len() - 1]);
+    let cut = labgob::decode::<T>(&bytes[..bytes.len() - 1]);
     assert!(cut.is_err(), "{value:?} decodes to {cut:?} without its last byte");
-    let other = labgob::encode(&draw::<T>(tape)).expect("generated values are small");
+    let Some(other) = try_draw::<T>(tape) else { return };
+    let other = labgob::encode(&other).expect("generated values are small");
     tape.damage(&mut bytes, &other);
-    settles::<S>(&bytes);
+    settles::<T>(&bytes);
 }
 
 /// Checks the properties of arbitrary bytes.

@@ -3,7 +3,8 @@
 use labrpc::Index;
 use serde::{Deserialize, Serialize};
 use shardlab::rsm::{
-    ApplyOutcome, Malformed, Request, Response, SessionId, StateMachine, TooLarge,
+    ApplyOutcome, CommandInfo, Malformed, OwnSessions, Request, Response, SessionId, StateMachine,
+    TooLarge,
 };
 
 /// The largest number that a command may add.
@@ -30,7 +31,6 @@ pub struct Sum<const OWN_SESSIONS: bool>(u64);
 
 impl<const OWN_SESSIONS: bool> StateMachine for Sum<OWN_SESSIONS> {
     const TAG: u8 = b'+';
-    const MANAGES_SESSIONS: bool = OWN_SESSIONS;
 
     type Settings = ();
     type Command = u64;
@@ -45,22 +45,6 @@ impl<const OWN_SESSIONS: bool> StateMachine for Sum<OWN_SESSIONS> {
     fn apply(&mut self, _: Index, number: &u64) -> u64 {
         self.0 += number;
         self.0
-    }
-
-    fn cached_reply(&self, id: SessionId, _: u64, _: &u64, _: bool) -> Option<ApplyOutcome<u64>> {
-        match id {
-            REFUSED_SESSION => Some(ApplyOutcome::Refused(self.0)),
-            FINISHED_SESSION => Some(ApplyOutcome::Repeated(Index(9), self.0)),
-            _ => None,
-        }
-    }
-
-    fn is_idempotent(number: &u64) -> bool {
-        *number == 0
-    }
-
-    fn is_internal(number: &u64) -> bool {
-        *number == INTERNAL
     }
 
     fn query(&self, query: &SumQuery) -> Option<u64> {
@@ -86,7 +70,38 @@ impl<const OWN_SESSIONS: bool> StateMachine for Sum<OWN_SESSIONS> {
         self.0
     }
 
-    fn check_size(&size: &u64) -> Result<(), TooLarge> {
-        if size > LIMIT { Err(TooLarge { size, limit: LIMIT }) } else { Ok(()) }
+    fn admit(&number: &u64) -> Result<CommandInfo, TooLarge> {
+        if number > LIMIT {
+            return Err(TooLarge { size: number, limit: LIMIT });
+        }
+        Ok(CommandInfo {
+            is_idempotent: number == 0,
+            is_internal: number == INTERNAL,
+            ..CommandInfo::default()
+        })
+    }
+
+    fn sessions(&mut self) -> Option<&mut dyn OwnSessions<Self>> {
+        OWN_SESSIONS.then_some(self)
+    }
+}
+
+impl<const OWN_SESSIONS: bool> OwnSessions<Self> for Sum<OWN_SESSIONS> {
+    fn apply_once(
+        &mut self,
+        index: Index,
+        _: SessionId,
+        _: u64,
+        number: &u64,
+    ) -> ApplyOutcome<u64> {
+        ApplyOutcome::Executed(index, self.apply(index, number))
+    }
+
+    fn cached_reply(&self, id: SessionId, _: u64, _: &u64, _: bool) -> Option<ApplyOutcome<u64>> {
+        match id {
+            REFUSED_SESSION => Some(ApplyOutcome::Refused(self.0)),
+            FINISHED_SESSION => Some(ApplyOutcome::Repeated(Index(9), self.0)),
+            _ => None,
+        }
     }
 }

@@ -5,7 +5,7 @@
 
 use super::text_client::{done, ended, found, resp, text};
 use bytes::Bytes;
-use kvapi::{ExtendedOp, OpKind, OpResult, OpStatus, Requirement, Ttl, TxnOp};
+use kvapi::{OpKind, OpResult, OpStatus, Requirement, Ttl, TxnOp};
 use labrpc::Rng;
 use sim::history::ReportedKey;
 
@@ -23,7 +23,8 @@ pub fn draw(rng: &mut Rng, keys: [Bytes; 4], word: Bytes) -> Vec<TxnOp> {
     // Few values, so that comparisons often succeed.
     let [owner, next] = [(); 2].map(|()| Bytes::from(*rng.pick(&["ann", "bob"])));
     let on_lock = |kind| TxnOp::new(lock.clone(), kind);
-    let guarded = |test: Requirement, kind| vec![test.of(lock.clone(), 1), on_lock(kind)];
+    let guarded =
+        |test: Requirement, kind| vec![TxnOp::require(lock.clone(), test, 1), on_lock(kind)];
     let touch = OpKind::Touch(Ttl::Millis(300));
     match rng.below(13) {
         0 => guarded(Requirement::Equal(owner), OpKind::set(next)),
@@ -32,16 +33,22 @@ pub fn draw(rng: &mut Rng, keys: [Bytes; 4], word: Bytes) -> Vec<TxnOp> {
         4 => guarded(Requirement::NEVER_EXPIRES, touch),
         5 => guarded(Requirement::TtlBelow(300), touch),
         6 => vec![
-            Requirement::Absent.of(lock.clone(), 3),
-            Requirement::Absent.of(spare.clone(), 2),
+            TxnOp::require(lock.clone(), Requirement::Absent, 3),
+            TxnOp::require(spare.clone(), Requirement::Absent, 2),
             on_lock(OpKind::set(owner)),
             TxnOp::new(spare, OpKind::set(next)),
         ],
         7 => {
-            vec![on_lock(OpKind::Read), ExtendedOp::CopyPrevious.on(spare), on_lock(OpKind::Delete)]
+            vec![
+                on_lock(OpKind::Read),
+                TxnOp::new(spare, OpKind::CopyPrevious),
+                on_lock(OpKind::Delete),
+            ]
         }
-        8 => vec![ExtendedOp::SetRange { offset: rng.below(3) as u32, bytes: word }.on(buffer)],
-        9 => vec![ExtendedOp::AddDecimal(STEP.to_string().into()).on(sum).returning_value()],
+        8 => {
+            vec![TxnOp::new(buffer, OpKind::SetRange { offset: rng.below(3) as u32, bytes: word })]
+        }
+        9 => vec![TxnOp::new(sum, OpKind::AddDecimal(STEP.to_string().into())).returning_value()],
         _ => vec![TxnOp::get(any)],
     }
 }
@@ -50,8 +57,8 @@ pub fn draw(rng: &mut Rng, keys: [Bytes; 4], word: Bytes) -> Vec<TxnOp> {
 pub fn command(ops: &[TxnOp]) -> Option<String> {
     let key = |nth: usize| text(&ops[nth].key);
     let value = |nth: usize| text(ops[nth].kind.value().expect("the operation sets a value"));
-    Some(match ops.iter().find_map(TxnOp::extended)? {
-        ExtendedOp::Require { test, .. } => match (test, &ops[1].kind) {
+    Some(match ops.iter().map(|op| op.kind.clone()).find(OpKind::is_extended)? {
+        OpKind::Require { test, .. } => match (test, &ops[1].kind) {
             (Requirement::Equal(old), OpKind::Delete) => {
                 resp(&["DELEX", key(0), "IFEQ", text(&old)])
             }
@@ -63,11 +70,11 @@ pub fn command(ops: &[TxnOp]) -> Option<String> {
             }
             _ => resp(&["MSETNX", key(2), value(2), key(3), value(3)]),
         },
-        ExtendedOp::SetRange { offset, bytes } => {
+        OpKind::SetRange { offset, bytes } => {
             resp(&["SETRANGE", key(0), &offset.to_string(), text(&bytes)])
         }
-        ExtendedOp::AddDecimal(amount) => resp(&["INCRBYFLOAT", key(0), text(&amount)]),
-        ExtendedOp::CopyPrevious => resp(&["RENAME", key(0), key(1)]),
+        OpKind::AddDecimal(amount) => resp(&["INCRBYFLOAT", key(0), text(&amount)]),
+        OpKind::CopyPrevious => resp(&["RENAME", key(0), key(1)]),
         other => unreachable!("the load has no {other:?}"),
     })
 }
@@ -75,15 +82,19 @@ pub fn command(ops: &[TxnOp]) -> Option<String> {
 /// The results, given whether the first key `existed`, and the last line of the reply.
 pub fn results(ops: &[TxnOp], existed: bool, reply: &str) -> Vec<OpResult> {
     let (passed, failed) = (ended(OpStatus::Done), ended(OpStatus::ConditionFailed));
-    let extended = ops.iter().find_map(TxnOp::extended).expect("there was a command");
+    let extended = ops
+        .iter()
+        .map(|op| op.kind.clone())
+        .find(OpKind::is_extended)
+        .expect("there was a command");
     let mut results = match (extended, reply) {
-        (ExtendedOp::AddDecimal(_), sum) => match sum.parse::<f64>().expect(sum) - STEP {
+        (OpKind::AddDecimal(_), sum) => match sum.parse::<f64>().expect(sum) - STEP {
             0.0 => vec![done(ReportedKey::Absent)],
             old => vec![found(ReportedKey::PRESENT, old.to_string())],
         },
-        (ExtendedOp::SetRange { .. }, _) if reply.starts_with(':') => vec![passed],
-        (ExtendedOp::CopyPrevious, "-ERR no such key") => vec![passed.clone(), failed, passed],
-        (ExtendedOp::Require { test: Requirement::Absent, .. }, ":0") if !existed => {
+        (OpKind::SetRange { .. }, _) if reply.starts_with(':') => vec![passed],
+        (OpKind::CopyPrevious, "-ERR no such key") => vec![passed.clone(), failed, passed],
+        (OpKind::Require { test: Requirement::Absent, .. }, ":0") if !existed => {
             vec![passed, failed.clone(), failed.clone(), failed]
         }
         (_, "+OK" | ":1") => vec![passed; ops.len()],

@@ -1,5 +1,4 @@
 //! The formats and names of earlier releases. This module converts them to today's, so that no
 //! other module knows them.
 
-mod calls;
 pub(crate) mod files;

@@ -8,10 +8,8 @@ use super::micro::MicroTxns;
 use super::options::{EventOrder, HistoryOptions};
 use super::order::{self, TimedEntry};
 use super::shape::{FileShape, pair};
-use crate::call::KvCall;
 use crate::parse::{self, nanos, process_id, string};
 use crate::txn_json::Fields;
-use crate::view::HistoryView;
 use crate::{At, Call, OpId, Operation, Outcome, ProcessId, Reply, compat, version};
 use kvapi::{Txn, TxnReply};
 use serde_json::Value as Json;
@@ -29,29 +27,32 @@ const LONG: usize = 4096;
 /// Opens a history as UTF-8, each time from its start.
 pub type OpenHistory<'s> = dyn Fn() -> io::Result<Box<dyn BufRead + 's>> + 's;
 
-/// Like [`HistoryFile::read`], for any operations. Only a `HistoryView` shows the transactions.
-///
-/// # Errors
-/// If the file is invalid, unreadable or too large.
-pub fn read_file(
-    open: &OpenHistory<'_>,
-    options: &HistoryOptions,
-) -> Result<HistoryFile, HistoryError> {
-    let entries = || open().map(|source| EntryStream::new(source, options.memory / 6));
-    let shape = FileShape::of(entries()?, options);
-    let read =
-        |has_named_faults| HistoryBuilder::new(options, shape, has_named_faults).read(entries()?);
-    let error = match read(false) {
-        Err(HistoryError::Invalid(error)) => HistoryError::Invalid(error),
-        result => return result,
-    };
-    // Another version of the format may be the reason. Only then is a second pass worthwhile.
-    let (mut entries, mut faults) = (entries()?, compat::files::NamedFaults::default());
-    while let Some((place, entry)) = entries.next_entry()? {
-        version::check(&entry).map_err(|why| place.error(why))?;
-        faults.observe(&entry);
+impl HistoryFile {
+    /// Reads JSON objects or EDN maps, one after the other or in an array.
+    ///
+    /// # Errors
+    /// If the file is invalid, unreadable or too large.
+    pub fn read(
+        open: &OpenHistory<'_>,
+        options: &HistoryOptions,
+    ) -> Result<HistoryFile, HistoryError> {
+        let entries = || open().map(|source| EntryStream::new(source, options.memory / 6));
+        let shape = FileShape::of(entries()?, options);
+        let read = |has_named_faults| {
+            HistoryBuilder::new(options, shape, has_named_faults).read(entries()?)
+        };
+        let error = match read(false) {
+            Err(HistoryError::Invalid(error)) => HistoryError::Invalid(error),
+            result => return result,
+        };
+        // Another version of the format may be the reason. Only then is a second pass worthwhile.
+        let (mut entries, mut faults) = (entries()?, compat::files::NamedFaults::default());
+        while let Some((place, entry)) = entries.next_entry()? {
+            version::check(&entry).map_err(|why| place.error(why))?;
+            faults.observe(&entry);
+        }
+        if faults.are_present() { read(true) } else { Err(error) }
     }
-    if faults.are_present() { read(true) } else { Err(error) }
 }
 
 struct HistoryBuilder<'o> {
@@ -232,10 +233,9 @@ impl<'o> HistoryBuilder<'o> {
             }
             None => {
                 let call = parse::call(entry, self.options.model, self.options.absent.as_ref())?;
-                if matches!(call, KvCall::Txn(_)) {
+                if matches!(call, Call::Txn(_)) {
                     self.file.bytes += TXN_BYTES;
                 }
-                let call = self.file.table.add(OpId(self.file.history.operations.len()), call);
                 (call, text_bytes(field("key")) + text_bytes(field("value")))
             }
         };
@@ -269,7 +269,7 @@ impl<'o> HistoryBuilder<'o> {
             *key = entry.get("key").map(parse::bytes).unwrap_or_default();
         }
         if self.file.txns.is_none() {
-            parse::check_completion(HistoryView::from(&self.file).operation(id), entry)?;
+            parse::check_completion(self.file.history.operation(id), entry)?;
         }
         let call = &self.file.history.operations[id.0].call;
         let outcome = match (string(entry, "type")?, &mut self.file.txns) {

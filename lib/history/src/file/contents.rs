@@ -2,7 +2,6 @@
 
 use super::micro::MicroTxns;
 use super::options::HistoryOptions;
-use crate::view::{HistoryView, TxnTable};
 use crate::{History, ParseError};
 use std::io;
 
@@ -39,13 +38,6 @@ pub struct HistoryFile {
     /// The place of each event in the file, if the events are ordered by time.
     pub(super) places: Vec<u64>,
     pub(super) is_own: bool,
-    pub(super) table: TxnTable,
-}
-
-impl<'h> From<&'h HistoryFile> for HistoryView<'h> {
-    fn from(file: &'h HistoryFile) -> HistoryView<'h> {
-        HistoryView { history: &file.history, txns: Some(&file.table) }
-    }
 }
 
 /// What is unclear. The answer to one topic can raise doubts only about later ones.

@@ -3,7 +3,6 @@
 use super::contents::{HistoryError, HistoryFile};
 use super::micro::{MicroOp, MicroTxns, TxnWorkload, ValueLabels};
 use super::options::HistoryOptions;
-use crate::view::HistoryView;
 use crate::{At, Call, Operation, Outcome, ParseError, ProcessId, Reply};
 use std::collections::BTreeSet;
 
@@ -40,14 +39,13 @@ fn apply_to_txns(txns: &mut MicroTxns, options: &HistoryOptions) -> Result<(), H
 
 fn prepend_writes(file: &mut HistoryFile, options: &HistoryOptions) -> Result<(), HistoryError> {
     let mut keys = BTreeSet::from_iter(options.initial_of.keys());
-    for operation in (HistoryView { history: &file.history, txns: Some(&file.table) }).operations()
-    {
-        match (&operation.call, &operation.operation.outcome) {
+    for operation in &file.history.operations {
+        match (&operation.call, &operation.outcome) {
             (_, Outcome::Ok { reply: Reply::Entries { items, .. }, .. }) => {
                 keys.extend(items.iter().map(|item| &item.0));
             }
             (Call::Scan { .. }, _) => {}
-            _ => keys.extend(operation.keys()),
+            _ => keys.extend(operation.call.keys()),
         }
     }
     file.bytes += keys.len() * (3 * size_of::<Operation>() + options.bytes_per_access);
@@ -71,7 +69,6 @@ fn prepend_writes(file: &mut HistoryFile, options: &HistoryOptions) -> Result<()
     }
     file.history.annotations.iter_mut().for_each(|fault| fault.at.nth += EVENTS);
     file.initial_writes = writes.len();
-    file.table.shift(writes.len());
     file.history.operations.splice(..0, writes);
     Ok(())
 }

@@ -23,25 +23,8 @@ pub use micro::{MicroOp, MicroTxns, TxnWorkload, ValueLabels};
 pub use options::{EventOrder, HistoryOptions};
 
 use crate::{History, ObjectModel, ParseError, Value};
-use builder::read_file;
 
 impl HistoryFile {
-    /// Reads JSON objects or EDN maps, one after the other or in an array.
-    ///
-    /// # Errors
-    /// If the file is invalid, unreadable or too large.
-    pub fn read(
-        open: &OpenHistory<'_>,
-        options: &HistoryOptions,
-    ) -> Result<HistoryFile, HistoryError> {
-        let mut file = read_file(open, options)?;
-        file.table.move_into(&mut file.history);
-        let Some(newer) = file.table.first() else { return Ok(file) };
-        let place = format!("invocation {}", newer.0 - file.initial_writes + 1);
-        let why = "only `check-history` supports this transaction".into();
-        Err(HistoryError::Invalid(ParseError { place, why }))
-    }
-
     /// The line of an event, or its position in the array, from 0.
     pub fn place_of(&self, nth: u64) -> u64 {
         let nth = nth.saturating_sub(if self.initial_writes > 0 { initial::EVENTS } else { 0 });

@@ -4,10 +4,8 @@
 use super::contents::{Doubt, DoubtTopic, HistoryFile};
 use super::micro::{MicroOp, TxnWorkload, ValueLabels};
 use super::options::HistoryOptions;
-use crate::view::{HistoryView, OperationView};
 use crate::{Call, Expect, Key, Operation, Outcome, Reply, Value, quoted};
-use kvapi::Action;
-use kvapi::TxnReply;
+use kvapi::{OpKind, TxnReply};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Programs begin with these values so often that a write of one is no evidence against that.
@@ -91,8 +89,8 @@ impl HistoryFile {
 
     fn each_use(&self, visit: &mut dyn FnMut(&Operation, Key, ValueUse)) {
         let Some(txns) = &self.txns else {
-            for operation in HistoryView::from(self).operations() {
-                uses(operation, &mut |key, used| visit(&operation, key.clone(), used));
+            for operation in &self.history.operations {
+                uses(operation, &mut |key, used| visit(operation, key.clone(), used));
             }
             return;
         };
@@ -121,8 +119,8 @@ fn reply(operation: &Operation) -> Option<(&Reply, u64)> {
     if let Outcome::Ok { reply, at } = &operation.outcome { Some((reply, at.nth)) } else { None }
 }
 
-fn uses(operation: OperationView<'_>, visit: &mut dyn FnMut(&Key, ValueUse)) {
-    let key = operation.key();
+fn uses(operation: &Operation, visit: &mut dyn FnMut(&Key, ValueUse)) {
+    let key = operation.call.key();
     match (&operation.call, reply(&operation).map(|(reply, _)| reply)) {
         (_, Some(Reply::Value { value, .. } | Reply::CasFailed { value, .. })) => {
             visit(key, ValueUse::Saw(value.clone()));
@@ -140,16 +138,16 @@ fn uses(operation: OperationView<'_>, visit: &mut dyn FnMut(&Key, ValueUse)) {
         (Call::Append { .. }, _) => visit(key, ValueUse::Changed),
         (Call::Delete { .. }, _) => visit(key, ValueUse::Deleted),
         (Call::Txn(_), reply) => {
-            for (nth, op) in operation.txn().iter().flat_map(|txn| &txn.ops).enumerate() {
+            for (nth, op) in operation.call.txn().iter().flat_map(|txn| &txn.ops).enumerate() {
                 if let Some(Reply::Txn(TxnReply::Committed(results))) = reply
                     && let Some(value) = results.get(nth).and_then(|result| result.value.clone())
                 {
                     visit(&op.key, ValueUse::Saw(Some(value)));
                 }
-                match op.action {
-                    Action::Read => {}
-                    Action::Delete => visit(&op.key, ValueUse::Deleted),
-                    Action::Set { ref value, .. } => visit(&op.key, ValueUse::Wrote(value.clone())),
+                match op.kind {
+                    OpKind::Read => {}
+                    OpKind::Delete => visit(&op.key, ValueUse::Deleted),
+                    OpKind::Set { ref value, .. } => visit(&op.key, ValueUse::Wrote(value.clone())),
                     _ => visit(&op.key, ValueUse::Changed),
                 }
             }

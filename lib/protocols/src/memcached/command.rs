@@ -6,8 +6,7 @@
 use super::binary::BinaryHeader;
 use super::reply::ReplyForm;
 use bytes::Bytes;
-use kvapi::{Action, KeyOp};
-use kvapi::{MAX_VALUE, Precondition, Ttl};
+use kvapi::{MAX_VALUE, OpKind, Precondition, Ttl, TxnOp};
 
 /// Maximum size of a key, in bytes.
 const MAX_KEY: usize = 250;
@@ -34,7 +33,7 @@ pub enum Work {
 /// A command, or a part of one, that is one transaction.
 #[derive(PartialEq, Eq, Debug)]
 pub struct KeyCommand {
-    pub op: KeyOp,
+    pub op: TxnOp,
     pub form: ReplyForm,
     pub noreply: bool,
 }
@@ -79,7 +78,7 @@ pub(super) enum CommandLine {
 pub(super) struct Retrieval {
     /// Separated by spaces. A list of slices could take many times the size of the line.
     keys: Bytes,
-    action: Action,
+    kind: OpKind,
     with_unique: bool,
 }
 
@@ -88,7 +87,7 @@ impl Iterator for Retrieval {
 
     fn next(&mut self) -> Option<KeyCommand> {
         let (key, rest) = first_word(&self.keys)?;
-        let op = operation(key, self.action.clone()).returning_value();
+        let op = operation(key, self.kind.clone()).returning_value();
         self.keys = self.keys.slice_ref(rest);
         let form = ReplyForm::Value { with_unique: self.with_unique };
         Some(KeyCommand { op, form, noreply: false })
@@ -122,9 +121,9 @@ pub(super) fn parse(line: &[u8], now: u64) -> CommandLine {
         _ => ends_with_noreply,
     };
     let parsed = match (name, &arguments[..]) {
-        (b"get" | b"gets", [_, ..]) => retrieval(name, rest, Action::Read),
+        (b"get" | b"gets", [_, ..]) => retrieval(name, rest, OpKind::Read),
         (b"gat" | b"gats", [exptime, ..]) => time_to_live(exptime, now).and_then(|ttl| {
-            retrieval(name, first_word(rest).unwrap_or_default().1, Action::Touch(ttl))
+            retrieval(name, first_word(rest).unwrap_or_default().1, OpKind::Touch(ttl))
         }),
         (b"set" | b"add" | b"replace" | b"append" | b"prepend", [_, _, _, _] | [_, _, _, _, _])
         | (b"cas", [_, _, _, _, _] | [_, _, _, _, _, _]) => storage(name, &arguments, noreply, now),
@@ -158,19 +157,19 @@ fn other(command: OtherCommand) -> ParsedLine {
     Ok(CommandLine::Complete(Work::Other(command)))
 }
 
-fn on_key(op: KeyOp, form: ReplyForm, noreply: bool) -> ParsedLine {
+fn on_key(op: TxnOp, form: ReplyForm, noreply: bool) -> ParsedLine {
     Ok(CommandLine::Complete(Work::Key(KeyCommand { op, form, noreply })))
 }
 
 /// Copies the key, so that a store that keeps the key does not keep the buffer of a connection.
-fn operation(key: &[u8], action: Action) -> KeyOp {
-    KeyOp::new(Bytes::copy_from_slice(key), action)
+fn operation(key: &[u8], kind: OpKind) -> TxnOp {
+    TxnOp::new(Bytes::copy_from_slice(key), kind)
 }
 
-fn retrieval(name: &[u8], keys: &[u8], action: Action) -> ParsedLine {
+fn retrieval(name: &[u8], keys: &[u8], kind: OpKind) -> ParsedLine {
     words(keys).try_for_each(check_key)?;
     let (keys, with_unique) = (Bytes::copy_from_slice(keys), name.ends_with(b"s"));
-    Ok(CommandLine::Retrieval(Retrieval { keys, action, with_unique }))
+    Ok(CommandLine::Retrieval(Retrieval { keys, kind, with_unique }))
 }
 
 /// `arguments` are the key, the flags, the expiry time, the size and, for `cas`, the unique.
@@ -193,20 +192,20 @@ fn storage(name: &[u8], arguments: &[&[u8]], noreply: bool, now: u64) -> ParsedL
     if size > MAX_VALUE {
         let work = if name == b"set" {
             // The client has declared the old value outdated, so no client may read it again.
-            let op = operation(key, Action::Delete);
+            let op = operation(key, OpKind::Delete);
             Work::Key(KeyCommand { op, form: ReplyForm::TooLarge, noreply })
         } else {
             Work::reply(super::reply::TOO_LARGE, noreply)
         };
         return Ok(CommandLine::Refused(work, size));
     }
-    let action = match name {
-        b"append" => Action::Append(Bytes::new()),
-        b"prepend" => Action::Prepend(Bytes::new()),
-        _ => Action::Set { value: Bytes::new(), flags, ttl },
+    let kind = match name {
+        b"append" => OpKind::Append(Bytes::new()),
+        b"prepend" => OpKind::Prepend(Bytes::new()),
+        _ => OpKind::Set { value: Bytes::new(), flags, ttl },
     };
     let form = if name == b"cas" { ReplyForm::Swapped } else { ReplyForm::Stored };
-    let op = operation(key, action).only_if(condition);
+    let op = operation(key, kind).only_if(condition);
     Ok(CommandLine::Storage(KeyCommand { op, form, noreply }, size))
 }
 
@@ -216,20 +215,20 @@ fn delete(key: &[u8], options: &[&[u8]], noreply: bool) -> ParsedLine {
         return Err(BAD_DELETE);
     }
     check_key(key)?;
-    on_key(operation(key, Action::Delete), ReplyForm::Deleted, noreply)
+    on_key(operation(key, OpKind::Delete), ReplyForm::Deleted, noreply)
 }
 
 fn count(name: &[u8], key: &[u8], delta: &[u8], noreply: bool) -> ParsedLine {
     check_key(key)?;
     let delta = number(delta).ok_or(BAD_DELTA)?;
-    let action =
-        if name == b"incr" { Action::IncrUnsigned(delta) } else { Action::DecrUnsigned(delta) };
-    on_key(operation(key, action).only_if(Precondition::Present), ReplyForm::Counted, noreply)
+    let kind =
+        if name == b"incr" { OpKind::IncrUnsigned(delta) } else { OpKind::DecrUnsigned(delta) };
+    on_key(operation(key, kind).only_if(Precondition::Present), ReplyForm::Counted, noreply)
 }
 
 fn touch(key: &[u8], exptime: &[u8], noreply: bool, now: u64) -> ParsedLine {
     check_key(key)?;
-    on_key(operation(key, Action::Touch(time_to_live(exptime, now)?)), ReplyForm::Touched, noreply)
+    on_key(operation(key, OpKind::Touch(time_to_live(exptime, now)?)), ReplyForm::Touched, noreply)
 }
 
 fn flush(arguments: &[&[u8]], noreply: bool, now: u64) -> ParsedLine {

@@ -9,8 +9,7 @@ use crate::bugs::bug;
 use crate::{Backend, BackendError, Connection, Flow, TxnFuture};
 use bytes::{Bytes, BytesMut};
 use futures::future::BoxFuture;
-use kvapi::{Action, KeyOp, Transaction};
-use kvapi::{OpResult, Requirement, Ttl, TxnReply};
+use kvapi::{OpKind, OpResult, Requirement, Ttl, Txn, TxnOp, TxnReply};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -52,7 +51,7 @@ impl MemcachedConnection {
             match self.reader.next(input, now) {
                 None => return Flow::NeedInput,
                 Some(Work::Key(KeyCommand { op, form, noreply })) => {
-                    let (key, result) = (op.key.clone(), backend.submit_transaction(op.into()));
+                    let (key, result) = (op.key.clone(), backend.submit(op.into()));
                     self.queue.push_back(QueuedWork::Submitted { result, key, form, noreply });
                     if bug!(backend, "memcached-replies-reversed") {
                         self.queue.rotate_right(1);
@@ -185,7 +184,7 @@ async fn flush_page(
 ) -> Result<Option<Bytes>, BackendError> {
     let (keys, has_more) = backend.keys(Bytes::new(), flush.after.clone(), FLUSH_PAGE).await?;
     for window in keys.chunks(WINDOW) {
-        let touch = |key| backend.submit_transaction(expire_within(key, flush.ttl, backend));
+        let touch = |key| backend.submit(expire_within(key, flush.ttl, backend));
         let results: Vec<_> = window.iter().map(touch).collect();
         let mut outcome = Ok(());
         for result in results {
@@ -202,12 +201,12 @@ async fn flush_page(
 }
 
 /// Gives a key this time to live. It keeps a shorter one, if the store can compare the two.
-fn expire_within(key: &Bytes, ttl: Ttl, backend: &dyn Backend) -> Transaction {
-    let touch = KeyOp::new(key.clone(), Action::Touch(ttl));
+fn expire_within(key: &Bytes, ttl: Ttl, backend: &dyn Backend) -> Txn {
+    let touch = TxnOp::new(key.clone(), OpKind::Touch(ttl));
     match ttl {
         Ttl::Millis(millis @ 1..) if backend.check_extended_ops().is_ok() => {
-            let test = KeyOp::require(key.clone(), Requirement::TtlAbove(millis), 1);
-            Transaction { guards: Vec::new(), ops: vec![test, touch] }
+            let test = TxnOp::require(key.clone(), Requirement::TtlAbove(millis), 1);
+            Txn { guards: Vec::new(), ops: vec![test, touch] }
         }
         _ => touch.into(),
     }

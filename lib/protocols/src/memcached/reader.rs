@@ -7,7 +7,7 @@ use super::MAX_LINE;
 use super::binary::{self, BinaryHeader};
 use super::command::{CommandLine, KeyCommand, OtherCommand, Retrieval, Work, parse};
 use bytes::{Buf, Bytes, BytesMut};
-use kvapi::Action;
+use kvapi::OpKind;
 
 const LINE_ENDING: &[u8] = b"\r\n";
 
@@ -114,8 +114,8 @@ impl CommandReader {
 /// Completes a storage command with the data block at the start of `input`.
 fn with_value(mut command: KeyCommand, size: usize, input: &mut BytesMut) -> Work {
     let work = if input[size..].starts_with(LINE_ENDING) {
-        if let Action::Set { value, .. } | Action::Append(value) | Action::Prepend(value) =
-            &mut command.op.action
+        if let OpKind::Set { value, .. } | OpKind::Append(value) | OpKind::Prepend(value) =
+            &mut command.op.kind
         {
             // A copy, so that a store that keeps the value does not keep the whole input buffer.
             *value = Bytes::copy_from_slice(&input[..size]);

@@ -18,8 +18,7 @@ use crate::bugs::bug;
 use crate::{Backend, BackendError, Connection, Flow, Permission, TxnFuture};
 use bytes::{Bytes, BytesMut};
 use futures::future::BoxFuture;
-use kvapi::{Action, KeyOp, Transaction};
-use kvapi::{MAX_VALUE, TxnReply};
+use kvapi::{MAX_VALUE, OpKind, Txn, TxnOp, TxnReply};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -51,13 +50,13 @@ enum SubmittedRequest {
 }
 
 impl SubmittedRequest {
-    fn new(txn: Transaction, awaited: AwaitedReply, backend: &dyn Backend) -> SubmittedRequest {
+    fn new(txn: Txn, awaited: AwaitedReply, backend: &dyn Backend) -> SubmittedRequest {
         match awaited {
             // `admit` has refused the commands that must not be split.
             AwaitedReply::Command(form) if spans_shards(&txn, backend) => {
                 SubmittedRequest::Split(SplitCommand::submit(txn, backend), form)
             }
-            _ => SubmittedRequest::Whole(backend.submit_transaction(txn), awaited),
+            _ => SubmittedRequest::Whole(backend.submit(txn), awaited),
         }
     }
 
@@ -88,7 +87,7 @@ enum AwaitedReply {
 enum RequestEffect {
     /// Nothing: the reply is written.
     Replied,
-    Submit(Transaction, AwaitedReply),
+    Submit(Txn, AwaitedReply),
     Query(KeyspaceQuery),
     Close,
 }
@@ -213,7 +212,7 @@ fn start(
 }
 
 fn submit(Translation { ops, form }: Translation) -> RequestEffect {
-    RequestEffect::Submit(Transaction { guards: Vec::new(), ops }, AwaitedReply::Command(form))
+    RequestEffect::Submit(Txn { guards: Vec::new(), ops }, AwaitedReply::Command(form))
 }
 
 /// Replies with an error that also dooms the current transaction.
@@ -271,7 +270,7 @@ fn execute(request: &RequestWords, words: &[&[u8]], call: &mut LocalCall<'_, '_>
             return refuse(&error, call);
         }
         call.session.discard_transaction();
-        return refuse(&error.as_reason_of("EXECABORT Transaction discarded because of: "), call);
+        return refuse(&error.as_reason_of("EXECABORT Txn discarded because of: "), call);
     }
     if let Some(queue) = &mut call.session.queue {
         match enqueue(command, request, words, queue, call.backend) {
@@ -367,15 +366,15 @@ fn watch(keys: &[&[u8]], call: &mut LocalCall<'_, '_>) -> Result<RequestEffect, 
         .and_then(|()| watched.check_room(keys.len()))
         .inspect_err(|_| watched.is_incomplete = true)?;
     let keys: Vec<_> = keys.iter().copied().map(Bytes::copy_from_slice).collect();
-    let ops = keys.iter().map(|key| KeyOp::new(key.clone(), Action::Read)).collect();
-    Ok(RequestEffect::Submit(Transaction { guards: Vec::new(), ops }, AwaitedReply::Watch(keys)))
+    let ops = keys.iter().map(|key| TxnOp::new(key.clone(), OpKind::Read)).collect();
+    Ok(RequestEffect::Submit(Txn { guards: Vec::new(), ops }, AwaitedReply::Watch(keys)))
 }
 
 fn exec(call: &mut LocalCall<'_, '_>) -> Result<RequestEffect, ErrorLine> {
     let queue = call.session.queue.take().ok_or("ERR EXEC without MULTI")?;
     let watched = std::mem::take(&mut call.session.watched);
     if queue.is_refused {
-        return Err("EXECABORT Transaction discarded because of previous errors.".into());
+        return Err("EXECABORT Txn discarded because of previous errors.".into());
     }
     if watched.is_incomplete && !bug!(call.backend, "failed-watch-ignored") {
         call.out.null_array();

@@ -1,4 +1,4 @@
-//! The commands that need an extended [`Action`]. A store may lack these operations, for example
+//! The commands that need an extended [`OpKind`]. A store may lack these operations, for example
 //! while its cluster is upgraded.
 
 use super::multi::check_limits;
@@ -9,8 +9,9 @@ use super::strings::{ReplyForm, Translated, Translation, one, op, set_op};
 use super::table::{CommandHandler, CommandSpec};
 use crate::Backend;
 use bytes::Bytes;
-use kvapi::{Action, KeyOp, Transaction};
-use kvapi::{MAX_VALUE, Requirement, Ttl, shard_of_slot, slot_of, slots_of_shard};
+use kvapi::{
+    MAX_VALUE, OpKind, Requirement, Ttl, Txn, TxnOp, shard_of_slot, slot_of, slots_of_shard,
+};
 use std::collections::BTreeMap;
 
 /// Watchers receive the deletions of a flush if the shard has at most this many keys.
@@ -32,8 +33,8 @@ pub fn check_support(
         return Ok(());
     }
     let Ok(Translation { ops, .. }) = translate(words, backend) else { return Ok(()) };
-    let txn = Transaction { guards: Vec::new(), ops };
-    if let Action::SetRange { offset, ref bytes } = txn.ops[0].action
+    let txn = Txn { guards: Vec::new(), ops };
+    if let OpKind::SetRange { offset, ref bytes } = txn.ops[0].kind
         && offset as usize + bytes.len() > MAX_VALUE
     {
         return Err(ErrorLine::too_large("value", MAX_VALUE, "bytes"));
@@ -51,13 +52,13 @@ fn check_store(backend: &dyn Backend) -> Result<(), ErrorLine> {
 }
 
 /// An operation that takes effect only if its key passes all tests.
-pub fn guarded(tests: Vec<Requirement>, op: KeyOp, form: ReplyForm) -> Translated {
+pub fn guarded(tests: Vec<Requirement>, op: TxnOp, form: ReplyForm) -> Translated {
     let mut ops = Vec::with_capacity(tests.len() + 1);
     let dependents = (1..=tests.len() as u32).rev();
     let tests = tests
         .into_iter()
         .zip(dependents)
-        .map(|(test, next)| KeyOp::require(op.key.clone(), test, next));
+        .map(|(test, next)| TxnOp::require(op.key.clone(), test, next));
     ops.extend(tests);
     ops.push(op);
     Ok(Translation { ops, form })
@@ -97,12 +98,12 @@ pub fn expire_options(options: &[&[u8]]) -> Result<impl Fn(u64) -> Vec<Requireme
 
 pub fn delex(words: &[&[u8]], _: &dyn Backend) -> Translated {
     let test = match words[2..] {
-        [] => return one(op(words[1], Action::Delete), ReplyForm::Existing),
+        [] => return one(op(words[1], OpKind::Delete), ReplyForm::Existing),
         [option, value] => comparison(option, value),
         _ => return Err(ErrorLine::wrong_arity("delex")),
     };
     let test = test.ok_or("ERR Invalid condition. Use IFEQ or IFNE")?;
-    guarded(vec![test], op(words[1], Action::Delete), ReplyForm::AppliedToExisting)
+    guarded(vec![test], op(words[1], OpKind::Delete), ReplyForm::AppliedToExisting)
 }
 
 pub fn setrange(words: &[&[u8]], _: &dyn Backend) -> Translated {
@@ -111,18 +112,18 @@ pub fn setrange(words: &[&[u8]], _: &dyn Backend) -> Translated {
     if offset < 0 {
         Err("ERR offset is out of range".into())
     } else if bytes.is_empty() {
-        one(op(words[1], Action::Read), ReplyForm::Length(0))
+        one(op(words[1], OpKind::Read), ReplyForm::Length(0))
     } else if end > MAX_REDIS_VALUE {
         Err("ERR string exceeds maximum allowed size (proto-max-bulk-len)".into())
     } else {
-        let write = Action::SetRange { offset: offset as u32, bytes };
-        one(KeyOp::new(words[1].to_vec(), write), ReplyForm::LengthAtLeast(end))
+        let write = OpKind::SetRange { offset: offset as u32, bytes };
+        one(TxnOp::new(words[1].to_vec(), write), ReplyForm::LengthAtLeast(end))
     }
 }
 
 pub fn incrbyfloat(words: &[&[u8]], _: &dyn Backend) -> Translated {
     let amount = Bytes::copy_from_slice(words[2]);
-    let add = KeyOp::new(words[1].to_vec(), Action::AddDecimal(amount.clone()));
+    let add = TxnOp::new(words[1].to_vec(), OpKind::AddDecimal(amount.clone()));
     one(add.returning_value(), ReplyForm::Sum(amount))
 }
 
@@ -130,38 +131,38 @@ pub fn msetnx(words: &[&[u8]], _: &dyn Backend) -> Translated {
     let (pairs, []) = words[1..].as_chunks() else { return Err(ErrorLine::wrong_arity("msetnx")) };
     let tests = pairs.iter().zip((0..2 * pairs.len() as u32).rev());
     let tests =
-        tests.map(|([key, _], next)| KeyOp::require(key.to_vec(), Requirement::Absent, next));
+        tests.map(|([key, _], next)| TxnOp::require(key.to_vec(), Requirement::Absent, next));
     let sets = pairs.iter().map(|[key, value]| set_op(key, value, Ttl::Never));
     Ok(Translation { ops: tests.chain(sets).collect(), form: ReplyForm::Applied })
 }
 
 /// These operations change nothing if `from` is absent.
-fn move_key(from: &[u8], to: &[u8]) -> [KeyOp; 3] {
+fn move_key(from: &[u8], to: &[u8]) -> [TxnOp; 3] {
     [
-        op(from, Action::Read),
-        KeyOp::new(to.to_vec(), Action::CopyPrevious),
-        op(from, Action::Delete),
+        op(from, OpKind::Read),
+        TxnOp::new(to.to_vec(), OpKind::CopyPrevious),
+        op(from, OpKind::Delete),
     ]
 }
 
 pub fn rename(words: &[&[u8]], _: &dyn Backend) -> Translated {
     let form = ReplyForm::NeedsKey(Box::new(ReplyForm::Status));
     if words[1] == words[2] {
-        return one(op(words[1], Action::Read), form);
+        return one(op(words[1], OpKind::Read), form);
     }
     Ok(Translation { ops: move_key(words[1], words[2]).into(), form })
 }
 
 pub fn renamenx(words: &[&[u8]], _: &dyn Backend) -> Translated {
     let moves = move_key(words[1], words[2]);
-    let is_free = KeyOp::require(words[2].to_vec(), Requirement::Absent, moves.len() as u32);
+    let is_free = TxnOp::require(words[2].to_vec(), Requirement::Absent, moves.len() as u32);
     let ops = [is_free].into_iter().chain(moves).collect();
     Ok(Translation { ops, form: ReplyForm::NeedsKey(Box::new(ReplyForm::Applied)) })
 }
 
 /// The operations of `FLUSHDB` and `FLUSHALL`: one for each shard. A cluster client asks each
 /// group, so with redirects they cover only the shards of this node's group, which may have none.
-pub fn flush(words: &[&[u8]], call: &LocalCall<'_, '_>) -> Result<Vec<KeyOp>, ErrorLine> {
+pub fn flush(words: &[&[u8]], call: &LocalCall<'_, '_>) -> Result<Vec<TxnOp>, ErrorLine> {
     match words[1..] {
         [] => {}
         [mode] if is_option(mode, "sync") || is_option(mode, "async") => {}
@@ -173,7 +174,7 @@ pub fn flush(words: &[&[u8]], call: &LocalCall<'_, '_>) -> Result<Vec<KeyOp>, Er
     if call.node.options.redirects {
         keys.retain(|shard, _| call.backend.redirection(*shard).is_none());
     }
-    let clear = |key| KeyOp::new(key, Action::Clear { shards, listed: LISTED_DELETIONS });
+    let clear = |key| TxnOp::new(key, OpKind::Clear { shards, listed: LISTED_DELETIONS });
     Ok(keys.into_values().map(clear).collect())
 }
 

@@ -7,8 +7,7 @@ use super::session::LocalCall;
 use super::strings::{ReplyForm, Translation};
 use super::table::LocalHandler;
 use bytes::Bytes;
-use kvapi::{KeyGuard, MAX_BATCH_BYTES, MAX_BATCH_OPS, OpResult};
-use kvapi::{KeyOp, Transaction};
+use kvapi::{KeyGuard, MAX_BATCH_BYTES, MAX_BATCH_OPS, OpResult, Txn, TxnOp};
 use std::collections::BTreeMap;
 
 /// The store limits the values in the reply to `EXEC`. This limits the replies of other commands.
@@ -54,7 +53,7 @@ pub enum QueuedCommand {
 #[derive(Default)]
 pub struct MultiQueue {
     commands: Vec<QueuedCommand>,
-    ops: Vec<KeyOp>,
+    ops: Vec<TxnOp>,
     /// The total size of the requests, in bytes.
     size: usize,
     /// A command was refused, so `EXEC` executes nothing.
@@ -84,13 +83,10 @@ impl MultiQueue {
     }
 
     /// The transaction, which may have no keys, and the commands that need its results.
-    pub fn into_txn(
-        self,
-        watched: WatchedKeys,
-    ) -> Result<(Transaction, Vec<QueuedCommand>), ErrorLine> {
+    pub fn into_txn(self, watched: WatchedKeys) -> Result<(Txn, Vec<QueuedCommand>), ErrorLine> {
         let guards =
             watched.revisions.into_iter().map(|(key, revision)| KeyGuard { key, revision });
-        let txn = Transaction { guards: guards.collect(), ops: self.ops };
+        let txn = Txn { guards: guards.collect(), ops: self.ops };
         check_limits(txn.op_count(), txn.size())?;
         Ok((txn, self.commands))
     }

@@ -3,8 +3,7 @@
 use super::RedisOptions;
 use super::reply::ErrorLine;
 use crate::Backend;
-use kvapi::Transaction;
-use kvapi::{MAX_BATCH_OPS, MAX_KEY, shard_of_slot, slot_of};
+use kvapi::{MAX_BATCH_OPS, MAX_KEY, Txn, shard_of_slot, slot_of};
 use std::collections::BTreeMap;
 
 /// Begins with the error of Redis Cluster, which clients know.
@@ -16,7 +15,7 @@ pub fn shard_of(key: &[u8], backend: &dyn Backend) -> u32 {
     shard_of_slot(slot_of(key), backend.shards())
 }
 
-pub fn spans_shards(txn: &Transaction, backend: &dyn Backend) -> bool {
+pub fn spans_shards(txn: &Txn, backend: &dyn Backend) -> bool {
     let mut shards = txn.keys().map(|key| shard_of(key, backend));
     txn.op_count() > 1 && shards.next().is_some_and(|first| shards.any(|shard| shard != first))
 }

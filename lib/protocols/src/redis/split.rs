@@ -5,8 +5,7 @@ use super::reply::ErrorLine;
 use super::routing::shard_of;
 use crate::bugs::bug;
 use crate::{Backend, BackendError, TxnFuture};
-use kvapi::{KeyOp, Transaction};
-use kvapi::{MAX_BATCH_BYTES, OpResult, OpStatus, TxnReply};
+use kvapi::{MAX_BATCH_BYTES, OpResult, OpStatus, Txn, TxnOp, TxnReply};
 use std::collections::BTreeMap;
 
 /// The transactions of one command, in progress.
@@ -28,11 +27,11 @@ pub enum SplitFailure {
 
 impl SplitCommand {
     /// Submits all parts at once, so that each keeps its place in the pipeline of its shard.
-    pub fn submit(txn: Transaction, backend: &dyn Backend) -> SplitCommand {
+    pub fn submit(txn: Txn, backend: &dyn Backend) -> SplitCommand {
         let is_read_only = txn.is_read_only();
         // A flush is the only command with extended operations in several shards.
         let unit = if txn.has_extended_ops() { "shards" } else { "keys" };
-        let mut by_shard: BTreeMap<u32, (Vec<usize>, Vec<KeyOp>)> = BTreeMap::new();
+        let mut by_shard: BTreeMap<u32, (Vec<usize>, Vec<TxnOp>)> = BTreeMap::new();
         let mut ops = txn.ops;
         if bug!(backend, "split-results-by-shard") {
             ops.sort_by_key(|op| shard_of(&op.key, backend));
@@ -40,9 +39,7 @@ impl SplitCommand {
         for (position, op) in ops.into_iter().enumerate() {
             by_shard.entry(shard_of(&op.key, backend)).or_default().extend([(position, op)]);
         }
-        let submit = |(positions, ops)| {
-            (positions, backend.submit_transaction(Transaction { guards: vec![], ops }))
-        };
+        let submit = |(positions, ops)| (positions, backend.submit(Txn { guards: vec![], ops }));
         SplitCommand { parts: by_shard.into_values().map(submit).collect(), is_read_only, unit }
     }
 

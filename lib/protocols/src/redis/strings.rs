@@ -6,10 +6,9 @@ use super::reply::{ErrorLine, ReplyWriter};
 use super::request::{NOT_AN_INTEGER, SYNTAX_ERROR, integer_argument, is_option};
 use crate::Backend;
 use bytes::Bytes;
-use kvapi::{Action, KeyOp};
 use kvapi::{
-    MAX_BATCH_BYTES, MAX_TTL_MILLIS, MAX_VALUE, OpResult, OpStatus, Precondition, Requirement, Ttl,
-    decimal_sum,
+    MAX_BATCH_BYTES, MAX_TTL_MILLIS, MAX_VALUE, OpKind, OpResult, OpStatus, Precondition,
+    Requirement, Ttl, TxnOp, decimal_sum,
 };
 use std::mem::discriminant;
 
@@ -18,7 +17,7 @@ const NOT_A_FLOAT: &str = "ERR value is not a valid float";
 /// A command in terms of the store.
 pub struct Translation {
     /// At least one.
-    pub ops: Vec<KeyOp>,
+    pub ops: Vec<TxnOp>,
     pub form: ReplyForm,
 }
 
@@ -227,33 +226,33 @@ impl<'a> SetOptions<'a> {
     }
 }
 
-pub fn op(key: &[u8], action: Action) -> KeyOp {
-    KeyOp::new(Bytes::copy_from_slice(key), action)
+pub fn op(key: &[u8], kind: OpKind) -> TxnOp {
+    TxnOp::new(Bytes::copy_from_slice(key), kind)
 }
 
-pub fn set_op(key: &[u8], value: &[u8], ttl: Ttl) -> KeyOp {
-    op(key, Action::Set { value: Bytes::copy_from_slice(value), flags: 0, ttl })
+pub fn set_op(key: &[u8], value: &[u8], ttl: Ttl) -> TxnOp {
+    op(key, OpKind::Set { value: Bytes::copy_from_slice(value), flags: 0, ttl })
 }
 
-pub fn one(op: KeyOp, form: ReplyForm) -> Translated {
+pub fn one(op: TxnOp, form: ReplyForm) -> Translated {
     Ok(Translation { ops: vec![op], form })
 }
 
-fn each_key(words: &[&[u8]], op: impl Fn(&[u8]) -> KeyOp, form: ReplyForm) -> Translated {
+fn each_key(words: &[&[u8]], op: impl Fn(&[u8]) -> TxnOp, form: ReplyForm) -> Translated {
     Ok(Translation { ops: words[1..].iter().map(|key| op(key)).collect(), form })
 }
 
 pub fn get(words: &[&[u8]], _: &dyn Backend) -> Translated {
-    one(op(words[1], Action::Read).returning_value(), ReplyForm::Value)
+    one(op(words[1], OpKind::Read).returning_value(), ReplyForm::Value)
 }
 
 pub fn getrange(words: &[&[u8]], _: &dyn Backend) -> Translated {
     let form = ReplyForm::Range(integer_argument(words[2])?, integer_argument(words[3])?);
-    one(op(words[1], Action::Read).returning_value(), form)
+    one(op(words[1], OpKind::Read).returning_value(), form)
 }
 
 pub fn mget(words: &[&[u8]], _: &dyn Backend) -> Translated {
-    each_key(words, |key| op(key, Action::Read).returning_value(), ReplyForm::Values)
+    each_key(words, |key| op(key, OpKind::Read).returning_value(), ReplyForm::Values)
 }
 
 pub fn set(words: &[&[u8]], backend: &dyn Backend) -> Translated {
@@ -266,7 +265,7 @@ pub fn set(words: &[&[u8]], backend: &dyn Backend) -> Translated {
     let op = set_op(words[1], words[2], ttl).only_if(options.condition);
     let (tests, returns_value) = (Vec::from_iter(options.test), options.returns_value);
     let form = if returns_value { ReplyForm::Value } else { ReplyForm::Status };
-    guarded(tests, KeyOp { returns_value, ..op }, form)
+    guarded(tests, TxnOp { returns_value, ..op }, form)
 }
 
 pub fn mset(words: &[&[u8]], _: &dyn Backend) -> Translated {
@@ -294,66 +293,66 @@ pub fn getset(words: &[&[u8]], _: &dyn Backend) -> Translated {
 }
 
 pub fn getdel(words: &[&[u8]], _: &dyn Backend) -> Translated {
-    one(op(words[1], Action::Delete).returning_value(), ReplyForm::Value)
+    one(op(words[1], OpKind::Delete).returning_value(), ReplyForm::Value)
 }
 
 pub fn getex(words: &[&[u8]], backend: &dyn Backend) -> Translated {
     let options = SetOptions::parse(&words[2..], false)?;
-    let action = match options.expiry {
+    let kind = match options.expiry {
         Some((unit, amount)) => match unit.positive_ttl(amount, words[0], backend) {
-            Ok(ttl) => Action::Touch(ttl),
+            Ok(ttl) => OpKind::Touch(ttl),
             // Redis looks for the key before it checks the amount.
-            Err(error) => return one(op(words[1], Action::Read), ReplyForm::ErrorIfPresent(error)),
+            Err(error) => return one(op(words[1], OpKind::Read), ReplyForm::ErrorIfPresent(error)),
         },
-        None if options.overrides_default => Action::Touch(Ttl::Never),
-        None => Action::Read,
+        None if options.overrides_default => OpKind::Touch(Ttl::Never),
+        None => OpKind::Read,
     };
-    one(op(words[1], action).returning_value(), ReplyForm::Value)
+    one(op(words[1], kind).returning_value(), ReplyForm::Value)
 }
 
 pub fn del(words: &[&[u8]], _: &dyn Backend) -> Translated {
-    each_key(words, |key| op(key, Action::Delete), ReplyForm::Existing)
+    each_key(words, |key| op(key, OpKind::Delete), ReplyForm::Existing)
 }
 
 pub fn exists(words: &[&[u8]], _: &dyn Backend) -> Translated {
-    each_key(words, |key| op(key, Action::Read), ReplyForm::Existing)
+    each_key(words, |key| op(key, OpKind::Read), ReplyForm::Existing)
 }
 
 pub fn append(words: &[&[u8]], _: &dyn Backend) -> Translated {
-    let action = Action::Append(Bytes::copy_from_slice(words[2]));
-    one(op(words[1], action), ReplyForm::Length(words[2].len()))
+    let kind = OpKind::Append(Bytes::copy_from_slice(words[2]));
+    one(op(words[1], kind), ReplyForm::Length(words[2].len()))
 }
 
 pub fn strlen(words: &[&[u8]], _: &dyn Backend) -> Translated {
-    one(op(words[1], Action::Read), ReplyForm::Length(0))
+    one(op(words[1], OpKind::Read), ReplyForm::Length(0))
 }
 
 pub fn type_of(words: &[&[u8]], _: &dyn Backend) -> Translated {
-    one(op(words[1], Action::Read), ReplyForm::Type)
+    one(op(words[1], OpKind::Read), ReplyForm::Type)
 }
 
 pub fn incr(words: &[&[u8]], _: &dyn Backend) -> Translated {
-    one(op(words[1], Action::Incr(1)), ReplyForm::Counter)
+    one(op(words[1], OpKind::Incr(1)), ReplyForm::Counter)
 }
 
 pub fn decr(words: &[&[u8]], _: &dyn Backend) -> Translated {
-    one(op(words[1], Action::Incr(-1)), ReplyForm::Counter)
+    one(op(words[1], OpKind::Incr(-1)), ReplyForm::Counter)
 }
 
 pub fn incrby(words: &[&[u8]], _: &dyn Backend) -> Translated {
-    one(op(words[1], Action::Incr(integer_argument(words[2])?)), ReplyForm::Counter)
+    one(op(words[1], OpKind::Incr(integer_argument(words[2])?)), ReplyForm::Counter)
 }
 
 pub fn decrby(words: &[&[u8]], _: &dyn Backend) -> Translated {
     let amount = integer_argument(words[2])?.checked_neg().ok_or("ERR decrement would overflow")?;
-    one(op(words[1], Action::Incr(amount)), ReplyForm::Counter)
+    one(op(words[1], OpKind::Incr(amount)), ReplyForm::Counter)
 }
 
 fn expire_in(unit: ExpiryUnit, words: &[&[u8]], backend: &dyn Backend) -> Translated {
     let tests = expire_options(&words[3..])?;
     let millis = unit.ttl_millis(integer_argument(words[2])?, backend);
     let millis = millis.ok_or_else(|| invalid_expiry(words[0]))?;
-    let touch = op(words[1], Action::Touch(Ttl::Millis(millis)));
+    let touch = op(words[1], OpKind::Touch(Ttl::Millis(millis)));
     guarded(tests(millis), touch, ReplyForm::AppliedToExisting)
 }
 
@@ -374,23 +373,23 @@ pub fn pexpireat(words: &[&[u8]], backend: &dyn Backend) -> Translated {
 }
 
 pub fn ttl(words: &[&[u8]], _: &dyn Backend) -> Translated {
-    one(op(words[1], Action::Read), ReplyForm::TimeToLive { from: 0, unit: 1_000 })
+    one(op(words[1], OpKind::Read), ReplyForm::TimeToLive { from: 0, unit: 1_000 })
 }
 
 pub fn pttl(words: &[&[u8]], _: &dyn Backend) -> Translated {
-    one(op(words[1], Action::Read), ReplyForm::TimeToLive { from: 0, unit: 1 })
+    one(op(words[1], OpKind::Read), ReplyForm::TimeToLive { from: 0, unit: 1 })
 }
 
 pub fn expiretime(words: &[&[u8]], backend: &dyn Backend) -> Translated {
     let from = backend.unix_millis();
-    one(op(words[1], Action::Read), ReplyForm::TimeToLive { from, unit: 1_000 })
+    one(op(words[1], OpKind::Read), ReplyForm::TimeToLive { from, unit: 1_000 })
 }
 
 pub fn pexpiretime(words: &[&[u8]], backend: &dyn Backend) -> Translated {
     let from = backend.unix_millis();
-    one(op(words[1], Action::Read), ReplyForm::TimeToLive { from, unit: 1 })
+    one(op(words[1], OpKind::Read), ReplyForm::TimeToLive { from, unit: 1 })
 }
 
 pub fn persist(words: &[&[u8]], _: &dyn Backend) -> Translated {
-    one(op(words[1], Action::Touch(Ttl::Never)), ReplyForm::HadTimeToLive)
+    one(op(words[1], OpKind::Touch(Ttl::Never)), ReplyForm::HadTimeToLive)
 }

@@ -116,7 +116,7 @@ impl Backend for MemoryBackend {
         assert!(txn.keys().all(|key| shard_of(key) == shard), "keys of several shards: {txn:?}");
         self.state().submitted.push(txn.clone());
         let command = KvCommand::Batch(vec![txn]);
-        command.check().expect("a transaction is within the limits");
+        command.admit().expect("a transaction is within the limits");
         self.request(|stores| match stores[shard as usize].apply(Index(1), &command) {
             KvReply::Batch(mut replies) => replies.remove(0),
             other => panic!("not the reply to a batch: {other:?}"),

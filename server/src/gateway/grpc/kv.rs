@@ -11,8 +11,7 @@ use crate::gateway::http::operations::{self, GatewayInterface};
 use crate::gateway::http::{Problem, WATCH_PACE, WatchSeats, read_page, tag_condition};
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt};
-use kvapi::{Action, KeyOp};
-use kvapi::{ChangeKind, MAX_TTL_MILLIS, Precondition, Ttl};
+use kvapi::{ChangeKind, MAX_TTL_MILLIS, OpKind, Precondition, Ttl, TxnOp};
 use shardlab::operations::FeedItem;
 use shardlab::shardkv::MAX_TOKEN;
 use tonic::Status;
@@ -40,19 +39,19 @@ pub async fn put(context: &Context, request: PutRequest) -> Result<PutResponse, 
             return Err(Problem::invalid(detail));
         }
     };
-    let op = KeyOp::new(key, Action::Set { value, flags: 0, ttl });
+    let op = TxnOp::new(key, OpKind::Set { value, flags: 0, ttl });
     write(context, op, condition, request_id).await
 }
 
 pub async fn append(context: &Context, request: AppendRequest) -> Result<AppendResponse, Problem> {
     let AppendRequest { key, value, condition, request_id } = request;
-    let op = KeyOp::new(key, Action::Append(value));
+    let op = TxnOp::new(key, OpKind::Append(value));
     Ok(AppendResponse { version: write(context, op, condition, request_id).await?.version })
 }
 
 pub async fn delete(context: &Context, request: DeleteRequest) -> Result<DeleteResponse, Problem> {
     let DeleteRequest { key, condition, request_id } = request;
-    let deleted = write(context, KeyOp::new(key, Action::Delete), condition, request_id).await;
+    let deleted = write(context, TxnOp::new(key, OpKind::Delete), condition, request_id).await;
     Ok(DeleteResponse { existed: unless_absent(deleted)?.is_some() })
 }
 
@@ -66,7 +65,7 @@ fn unless_absent<T>(result: Result<T, Problem>) -> Result<Option<T>, Problem> {
 
 async fn write(
     context: &Context,
-    op: KeyOp,
+    op: TxnOp,
     condition: Option<WriteCondition>,
     request_id: String,
 ) -> Result<PutResponse, Problem> {

@@ -7,9 +7,8 @@ use crate::client::{Client, ClientError, Consistency, Incarnation, ReadResult};
 use crate::gateway::Context;
 use axum::http::{HeaderMap, HeaderName, StatusCode, header};
 use bytes::Bytes;
-use kvapi::{Action, KeyOp, Transaction};
-use kvapi::{KeyInfo, MAX_VALUE, OpStatus, Precondition, Ttl, TxnReply};
-use shardlab::KvWrite;
+use kvapi::{KeyInfo, MAX_VALUE, OpKind, OpStatus, Precondition, Ttl, Txn, TxnOp, TxnReply};
+use shardlab::kvraft::KvCommand;
 use shardlab::kvraft::{Expect, KvReply, MAX_SCAN_BYTES};
 use shardlab::rsm::TooLarge;
 use std::pin::{Pin, pin};
@@ -119,12 +118,12 @@ fn bounded((mut items, more): Page, bytes: usize) -> Page {
 pub async fn write(
     context: &Context,
     interface: GatewayInterface,
-    op: KeyOp,
+    op: TxnOp,
     token: Option<Bytes>,
 ) -> Result<Validators, Problem> {
-    let name = match (&op.action, op.condition) {
-        (Action::Append(_), _) => "append",
-        (Action::Delete, _) => "delete",
+    let name = match (&op.kind, op.condition) {
+        (OpKind::Append(_), _) => "append",
+        (OpKind::Delete, _) => "delete",
         (_, Precondition::Always) => "put",
         (_, Precondition::Present) => "update",
         _ => "cas",
@@ -159,7 +158,7 @@ fn issue(client: &Client, incarnation: Incarnation, version: u64, revision: u64)
 async fn execute(
     client: &Client,
     interface: GatewayInterface,
-    op: &KeyOp,
+    op: &TxnOp,
     token: Option<Bytes>,
 ) -> Result<Validators, Problem> {
     let incarnation = client.incarnation().await?;
@@ -181,14 +180,14 @@ async fn execute(
 async fn execute_as_batch(
     client: &Client,
     incarnation: Incarnation,
-    op: &KeyOp,
+    op: &TxnOp,
     token: Option<Bytes>,
 ) -> Result<Option<Validators>, Problem> {
     // The read tells the revision of the write.
-    let ops = vec![op.clone(), KeyOp::new(op.key.clone(), Action::Read)];
-    let mut txn = Transaction { guards: Vec::new(), ops };
+    let ops = vec![op.clone(), TxnOp::new(op.key.clone(), OpKind::Read)];
+    let mut txn = Txn { guards: Vec::new(), ops };
     incarnation.resolve_uniques(&mut txn);
-    let replies = match client.run_write(KvWrite::Batch(vec![txn]), token).await? {
+    let replies = match client.run_write(KvCommand::Batch(vec![txn]), token).await? {
         KvReply::Batch(replies) => replies,
         KvReply::TokenReused => return Ok(None),
         _ => Vec::new(),
@@ -198,11 +197,11 @@ async fn execute_as_batch(
     let validators = |key: KeyInfo| issue(client, incarnation, key.version, key.value_revision);
     let validators = read.before.map(validators).unwrap_or_default();
     match written.status {
-        OpStatus::Done if op.action == Action::Delete && written.before.is_none() => Err(absent()),
+        OpStatus::Done if op.kind == OpKind::Delete && written.before.is_none() => Err(absent()),
         OpStatus::Done => Ok(Some(validators)),
         OpStatus::ConditionFailed => Err(validators.mismatch()),
         OpStatus::ValueTooLarge => {
-            let added = op.action.value().map_or(0, Bytes::len) as u64;
+            let added = op.kind.value().map_or(0, Bytes::len) as u64;
             let size = read.before.map_or(0, |key| key.len) + added;
             Err(ClientError::from(TooLarge { size, limit: MAX_VALUE as u64 }).into())
         }
@@ -213,7 +212,7 @@ async fn execute_as_batch(
 /// Returns `None` if the token belongs to another command, or if no plain command fits the write.
 async fn execute_as_command(
     client: &Client,
-    KeyOp { key, condition, action, .. }: KeyOp,
+    TxnOp { key, condition, kind, .. }: TxnOp,
     token: Option<Bytes>,
 ) -> Result<Option<Validators>, Problem> {
     let expect = match condition {
@@ -223,12 +222,12 @@ async fn execute_as_command(
         Precondition::Version(version) => Some(Expect::Version(version)),
         Precondition::ValueRevision(_) => return Ok(None),
     };
-    let command = match (action, expect) {
-        (Action::Set { ttl, .. }, _) if ttl != Ttl::Never => return Ok(None),
-        (Action::Set { value, .. }, None) => KvWrite::Put { key, value },
-        (Action::Set { value, .. }, Some(expect)) => KvWrite::Cas { key, expect, value },
-        (Action::Append(value), None) => KvWrite::Append { key, value },
-        (Action::Delete, None) => KvWrite::Delete { key },
+    let command = match (kind, expect) {
+        (OpKind::Set { ttl, .. }, _) if ttl != Ttl::Never => return Ok(None),
+        (OpKind::Set { value, .. }, None) => KvCommand::Put { key, value },
+        (OpKind::Set { value, .. }, Some(expect)) => KvCommand::Cas { key, expect, value },
+        (OpKind::Append(value), None) => KvCommand::Append { key, value },
+        (OpKind::Delete, None) => KvCommand::Delete { key },
         _ => return Ok(None),
     };
     match client.run_write(command, token).await? {

@@ -12,7 +12,7 @@ use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
 use axum::response::IntoResponse;
 use bytes::Bytes;
-use kvapi::{Action, KeyOp};
+use kvapi::{OpKind, TxnOp};
 use serde::Serialize;
 use shardlab::kvraft::MAX_SCAN;
 use std::sync::Arc;
@@ -60,16 +60,16 @@ pub async fn put(
 ) -> HandlerResult {
     let (key, parameters) = key(&uri, PREFIX, &["append"])?;
     let action = match parameters.get("append").map(|flag| &flag[..]) {
-        Some(b"" | b"true") => Action::Append(value),
+        Some(b"" | b"true") => OpKind::Append(value),
         Some(_) => return Err(Problem::invalid("use `?append` without a value, or omit it")),
         // `curl -d` sends a POST if its user forgets `-X PUT`.
         None if method == Method::POST => {
             let detail = "use PUT to set the value, or POST with `?append` to append to it";
             return Err(Problem::wrong_method("GET,HEAD,PUT,DELETE", detail));
         }
-        None => Action::set(value),
+        None => OpKind::set(value),
     };
-    let op = KeyOp::new(key, action).only_if(write_condition(&headers)?);
+    let op = TxnOp::new(key, action).only_if(write_condition(&headers)?);
     let written = write(&context, HTTP, op, idempotency_key(&headers)?).await?;
     let status = if written.version == 1 { StatusCode::CREATED } else { StatusCode::NO_CONTENT };
     Ok((status, written.headers()).into_response())
@@ -82,7 +82,7 @@ pub async fn delete(
     headers: HeaderMap,
 ) -> HandlerResult {
     let (key, _) = key(&uri, PREFIX, &[])?;
-    let op = KeyOp::new(key, Action::Delete).only_if(write_condition(&headers)?);
+    let op = TxnOp::new(key, OpKind::Delete).only_if(write_condition(&headers)?);
     write(&context, HTTP, op, idempotency_key(&headers)?).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }

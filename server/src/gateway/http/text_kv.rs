@@ -14,8 +14,7 @@ use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures::stream;
-use kvapi::Precondition;
-use kvapi::{Action, KeyOp};
+use kvapi::{OpKind, Precondition, TxnOp};
 use serde::{Deserialize, Serialize};
 use shardlab::kvraft::MAX_SCAN;
 use std::borrow::Cow;
@@ -145,7 +144,7 @@ pub async fn set(
 ) -> HandlerResult {
     refuse_options(&uri)?;
     let ((key, value), token) = (pair(&body)?, idempotency_key(&headers)?);
-    let after = write(&context, HTTP, KeyOp::new(key.clone(), Action::set(value)), token).await?;
+    let after = write(&context, HTTP, TxnOp::new(key.clone(), OpKind::set(value)), token).await?;
     Ok(written(&key, after.version))
 }
 
@@ -158,7 +157,7 @@ pub async fn update(
 ) -> HandlerResult {
     refuse_options(&uri)?;
     let ((key, value), token) = (pair(&body)?, idempotency_key(&headers)?);
-    let op = KeyOp::new(key.clone(), Action::set(value)).only_if(Precondition::Present);
+    let op = TxnOp::new(key.clone(), OpKind::set(value)).only_if(Precondition::Present);
     let after =
         write(&context, HTTP, op, token).await.map_err(|problem| match problem.outcome {
             "condition_failed" => Problem::not_found("not executed: the key does not exist"),
@@ -180,7 +179,7 @@ pub async fn delete(
         return Err(Problem::wrong_method("GET", detail));
     }
     let ((key, _), token) = (key(&uri, "/delete/", &[])?, idempotency_key(&headers)?);
-    write(&context, HTTP, KeyOp::new(key.clone(), Action::Delete), token).await?;
+    write(&context, HTTP, TxnOp::new(key.clone(), OpKind::Delete), token).await?;
     Ok(written(&key, 0))
 }
 

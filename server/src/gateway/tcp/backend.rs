@@ -8,8 +8,7 @@ use crate::gateway::Context;
 use crate::gateway::http::Access;
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use kvapi::Transaction;
-use kvapi::{MAX_BATCH_BYTES, MAX_BATCH_OPS, MAX_KEY, MAX_VALUE, shard_of_slot, slot_of};
+use kvapi::{MAX_BATCH_BYTES, MAX_BATCH_OPS, MAX_KEY, MAX_VALUE, Txn, shard_of_slot, slot_of};
 use protocols::{
     Backend, BackendError, ClusterHealth, Endpoint, Permission, ShardOwner, TxnFuture,
 };
@@ -88,11 +87,7 @@ impl Backend for NodeBackend {
         self.store.lanes.len() as u32
     }
 
-    fn submit(&self, txn: kvapi::Txn) -> TxnFuture {
-        self.submit_transaction(txn.into())
-    }
-
-    fn submit_transaction(&self, txn: Transaction) -> TxnFuture {
+    fn submit(&self, txn: Txn) -> TxnFuture {
         let lane = checked_shard(&txn, self.shards()).map(|shard| &self.store.lanes[shard]);
         let command = super::observer::command_name(&txn);
         lane.and_then(|lane| lane.submit(txn, self.interface, command)).unwrap_or_else(|reason| {
@@ -161,8 +156,8 @@ pub fn unix_millis() -> u64 {
 
 /// Returns the shard of a transaction, or why a group would refuse the transaction. The group would
 /// refuse its whole batch, with the transactions of other clients.
-fn checked_shard(txn: &Transaction, shards: u32) -> Result<usize, String> {
-    let longest_value = txn.ops.iter().filter_map(|op| op.action.value()).map(Bytes::len).max();
+fn checked_shard(txn: &Txn, shards: u32) -> Result<usize, String> {
+    let longest_value = txn.ops.iter().filter_map(|op| op.kind.value()).map(Bytes::len).max();
     let limits = [
         ("a key", txn.keys().map(Bytes::len).max().unwrap_or(0), MAX_KEY, "bytes"),
         ("a value", longest_value.unwrap_or(0), MAX_VALUE, "bytes"),
@@ -180,20 +175,20 @@ fn checked_shard(txn: &Transaction, shards: u32) -> Result<usize, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kvapi::{Action, KeyOp};
+    use kvapi::{OpKind, TxnOp};
 
     #[test]
     fn a_transaction_that_would_fail_its_batch_is_refused_alone() {
-        let check = |ops| checked_shard(&Transaction { guards: Vec::new(), ops }, 16);
-        let set = |bytes| KeyOp::new("a", Action::set(vec![0; bytes]));
-        assert_eq!(check(vec![set(MAX_VALUE), KeyOp::get("{a}b")]), Ok(15));
-        assert_eq!(check(vec![KeyOp::get("a"); MAX_BATCH_OPS]), Ok(15));
+        let check = |ops| checked_shard(&Txn { guards: Vec::new(), ops }, 16);
+        let set = |bytes| TxnOp::new("a", OpKind::set(vec![0; bytes]));
+        assert_eq!(check(vec![set(MAX_VALUE), TxnOp::get("{a}b")]), Ok(15));
+        assert_eq!(check(vec![TxnOp::get("a"); MAX_BATCH_OPS]), Ok(15));
         for (ops, expected) in [
-            (vec![KeyOp::get(vec![0; MAX_KEY + 1])], "a key has 1025 bytes"),
+            (vec![TxnOp::get(vec![0; MAX_KEY + 1])], "a key has 1025 bytes"),
             (vec![set(MAX_VALUE + 1)], "a value has 1048577 bytes"),
             (vec![set(MAX_VALUE); 4], "the transaction has 4194308 bytes"),
-            (vec![KeyOp::get("a"); MAX_BATCH_OPS + 1], "the transaction has 4097 operations"),
-            (vec![KeyOp::get("a"), KeyOp::get("b")], "the keys are not in one shard"),
+            (vec![TxnOp::get("a"); MAX_BATCH_OPS + 1], "the transaction has 4097 operations"),
+            (vec![TxnOp::get("a"), TxnOp::get("b")], "the keys are not in one shard"),
             (Vec::new(), "the keys are not in one shard"),
         ] {
             let error = check(ops).unwrap_err();

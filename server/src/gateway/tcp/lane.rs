@@ -11,8 +11,7 @@ use super::observer::RequestObserver;
 use crate::client::disks::explain_refusal;
 use crate::client::{Client, ClientError};
 use futures::FutureExt;
-use kvapi::Transaction;
-use kvapi::{MAX_BATCH_BYTES, MAX_BATCH_OPS, TxnReply};
+use kvapi::{MAX_BATCH_BYTES, MAX_BATCH_OPS, Txn, TxnReply};
 use protocols::{BackendError, TxnFuture};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -50,11 +49,7 @@ impl Default for LaneMemory {
 impl LaneMemory {
     /// Counts the values of a result until the permit is dropped. If there is no room, replaces the
     /// result with an error.
-    fn hold(
-        &self,
-        txn: &Transaction,
-        result: TxnResult,
-    ) -> (TxnResult, Option<OwnedSemaphorePermit>) {
+    fn hold(&self, txn: &Txn, result: TxnResult) -> (TxnResult, Option<OwnedSemaphorePermit>) {
         let Ok(TxnReply::Committed(results)) = &result else { return (result, None) };
         let bytes: usize = results.iter().flat_map(|it| &it.value).map(|value| value.len()).sum();
         if bytes < SMALL_RESULT {
@@ -71,7 +66,7 @@ impl LaneMemory {
 
 /// What the metrics need to know about a transaction.
 pub struct Submission {
-    pub txn: Transaction,
+    pub txn: Txn,
     pub interface: &'static str,
     pub command: &'static str,
     pub since: Instant,
@@ -89,7 +84,7 @@ struct QueuedBytes {
 }
 
 impl QueuedBytes {
-    fn of(txn: &Transaction) -> usize {
+    fn of(txn: &Txn) -> usize {
         txn.content_bytes() + txn.op_count() * OP_OVERHEAD
     }
 
@@ -140,7 +135,7 @@ impl Lane {
     /// drops the future. Fails with the reason if the lane is full.
     pub fn submit(
         &self,
-        txn: Transaction,
+        txn: Txn,
         interface: &'static str,
         command: &'static str,
     ) -> Result<TxnFuture, String> {
@@ -211,7 +206,7 @@ impl LaneBacklog {
 
     /// Fails the transactions that have waited too long. Then returns copies of as many
     /// transactions as fit into a batch: the group may execute only some of them.
-    fn next_batch(&mut self, now: Instant, observer: &RequestObserver) -> Vec<Transaction> {
+    fn next_batch(&mut self, now: Instant, observer: &RequestObserver) -> Vec<Txn> {
         while let Ok(arrived) = self.arrivals.try_recv() {
             self.waiting.push_back(arrived);
         }
@@ -271,7 +266,7 @@ impl LaneBacklog {
         &mut self,
         count: usize,
         observer: &RequestObserver,
-        mut result_of: impl FnMut(&Transaction) -> TxnResult,
+        mut result_of: impl FnMut(&Txn) -> TxnResult,
     ) {
         if count == 0 {
             return;

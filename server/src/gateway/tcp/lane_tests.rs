@@ -6,8 +6,7 @@ use crate::cluster::load::LoadRecorder;
 use crate::cluster::registry::NodeInfo;
 use crate::metrics::Metrics;
 use bytes::Bytes;
-use kvapi::{Action, KeyOp};
-use kvapi::{MAX_VALUE, OpResult, OpStatus};
+use kvapi::{MAX_VALUE, OpKind, OpResult, OpStatus, TxnOp};
 use shardlab::rsm::Failure;
 
 const TIMEOUT: Duration = Duration::from_secs(3_600);
@@ -28,11 +27,11 @@ impl TestLane {
         TestLane { lane, backlog, observer: RequestObserver::new(metrics, LoadRecorder::new(), 0) }
     }
 
-    fn submit(&self, txn: &Transaction) -> Result<TxnFuture, String> {
+    fn submit(&self, txn: &Txn) -> Result<TxnFuture, String> {
         self.lane.submit(txn.clone(), "redis", "put")
     }
 
-    fn batch(&mut self) -> Vec<Transaction> {
+    fn batch(&mut self) -> Vec<Txn> {
         self.backlog.next_batch(Instant::now(), &self.observer)
     }
 
@@ -41,12 +40,12 @@ impl TestLane {
     }
 }
 
-fn incr(by: i64) -> Transaction {
-    KeyOp::new("a", Action::Incr(by)).into()
+fn incr(by: i64) -> Txn {
+    TxnOp::new("a", OpKind::Incr(by)).into()
 }
 
-fn large() -> Transaction {
-    KeyOp::new("a", Action::set(Bytes::from(vec![0; MAX_VALUE - 1]))).into()
+fn large() -> Txn {
+    TxnOp::new("a", OpKind::set(Bytes::from(vec![0; MAX_VALUE - 1]))).into()
 }
 
 #[test]
@@ -78,7 +77,7 @@ fn a_batch_ends_at_the_limits_of_operations_and_bytes() {
 fn a_failed_batch_is_not_sent_again_and_only_its_writes_can_have_an_unknown_outcome() {
     for failure in [Failure::Unknown, Failure::Unavailable] {
         let mut lane = TestLane::new(&Arc::default());
-        let results = [incr(1), KeyOp::get("a").into()].map(|txn| lane.submit(&txn).unwrap());
+        let results = [incr(1), TxnOp::get("a").into()].map(|txn| lane.submit(&txn).unwrap());
         assert_eq!(lane.batch().len(), 2);
         drop(lane.submit(&incr(2)));
         lane.finish(2, Err(failure));
@@ -121,13 +120,13 @@ fn large_results_fail_while_clients_leave_too_many_unread() {
     let mut lane = TestLane::new(&Arc::default());
     let value = Some(Bytes::from(vec![0; MAX_VALUE]));
     let reply = TxnReply::Committed(vec![OpResult { status: OpStatus::Done, before: None, value }]);
-    let mut execute = |txn: Transaction| {
+    let mut execute = |txn: Txn| {
         let result = lane.submit(&txn).unwrap();
         lane.batch();
         lane.finish(1, Ok(vec![reply.clone()]));
         result
     };
-    let get = || Transaction::from(KeyOp::get("a"));
+    let get = || Txn::from(TxnOp::get("a"));
     let mut unread: Vec<_> = (0..MAX_UNREAD / MAX_VALUE).map(|_| execute(get())).collect();
     assert!(matches!(execute(get()).now_or_never(), Some(Err(BackendError::NotExecuted(_)))));
     assert!(execute(incr(1)).now_or_never() == Some(Err(BackendError::Unknown)));

@@ -4,8 +4,7 @@
 use super::lane::Submission;
 use crate::cluster::load::LoadRecorder;
 use crate::metrics::Metrics;
-use kvapi::{Action, Transaction};
-use kvapi::{OpResult, OpStatus, TxnReply};
+use kvapi::{OpKind, OpResult, OpStatus, Txn, TxnReply};
 use protocols::BackendError;
 use shardlab::shardmaster::GroupId;
 use std::sync::Arc;
@@ -55,15 +54,15 @@ impl RequestObserver {
 }
 
 /// The label `command` of a transaction.
-pub fn command_name(txn: &Transaction) -> &'static str {
+pub fn command_name(txn: &Txn) -> &'static str {
     let [only] = &txn.ops[..] else { return "transaction" };
-    match only.action {
-        Action::Read => "get",
-        Action::Set { .. } => "put",
-        Action::Append(_) | Action::Prepend(_) => "append",
-        Action::Delete => "delete",
-        Action::Touch(_) => "touch",
-        Action::Incr(_) | Action::IncrUnsigned(_) | Action::DecrUnsigned(_) => "incr",
+    match only.kind {
+        OpKind::Read => "get",
+        OpKind::Set { .. } => "put",
+        OpKind::Append(_) | OpKind::Prepend(_) => "append",
+        OpKind::Delete => "delete",
+        OpKind::Touch(_) => "touch",
+        OpKind::Incr(_) | OpKind::IncrUnsigned(_) | OpKind::DecrUnsigned(_) => "incr",
         _ => "transaction",
     }
 }

@@ -3,8 +3,7 @@
 //! Other operations are omitted, and so are all operations on the keys that they may change. What
 //! remains can only be more consistent than the whole history.
 
-use history::{Call, Expect, Key, OpId, Operation, Outcome, Reply, Value};
-use history::{HistoryView, OperationView};
+use history::{Call, Expect, History, Key, OpId, Operation, Outcome, Reply, Value};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A key with one of its values. Both are numbers, and value 0 means that the key is absent.
@@ -68,31 +67,30 @@ fn number<T: Ord>(numbers: &mut BTreeMap<T, usize>, item: T) -> usize {
 }
 
 impl Accesses {
-    pub fn of(view: HistoryView<'_>) -> Accesses {
-        let history = view.history;
-        let matters = |(_, operation): &(usize, OperationView<'_>)| match operation.outcome {
+    pub fn of(history: &History) -> Accesses {
+        let matters = |(_, operation): &(usize, &Operation)| match operation.outcome {
             Outcome::Ok { .. } => true,
             Outcome::Fail { .. } => false,
-            Outcome::Unknown => !operation.is_read(),
+            Outcome::Unknown => !operation.call.is_read(),
         };
-        let operations = || view.operations().enumerate().filter(matters);
+        let operations = || history.operations.iter().enumerate().filter(matters);
         let others = || operations().filter(|(_, it)| effects(it).is_none()).map(|(_, it)| it);
         let changed: BTreeSet<&Key> =
-            others().filter(|it| !it.is_read()).flat_map(OperationView::keys).collect();
+            others().filter(|it| !it.call.is_read()).flat_map(|it| it.call.keys()).collect();
         let (mut sessions, mut keys) = (BTreeMap::new(), BTreeMap::new());
         let mut values = BTreeMap::new();
         values.insert(history.absent.as_ref(), 0);
         let mut list: Vec<RegisterAccess> = Vec::new();
-        for (at, operation) in operations().filter(|(_, it)| !changed.contains(it.key())) {
-            let Some((reads, writes)) = effects(operation.operation) else { continue };
-            let key = number(&mut keys, operation.key());
+        for (at, operation) in operations().filter(|(_, it)| !changed.contains(it.call.key())) {
+            let Some((reads, writes)) = effects(operation) else { continue };
+            let key = number(&mut keys, operation.call.key());
             let [reads, writes] = [reads, writes].map(|content| {
                 Some(KeyValue {
                     key,
                     value: number(&mut values, content?.or(history.absent.as_ref())),
                 })
             });
-            let session = number(&mut sessions, &operation.operation.process);
+            let session = number(&mut sessions, &operation.process);
             let is_certain = operation.outcome != Outcome::Unknown;
             list.push(RegisterAccess { op: OpId(at), session, reads, writes, is_certain });
         }
@@ -101,7 +99,7 @@ impl Accesses {
         list.retain(|access| {
             access.is_certain || access.writes.is_some_and(|it| read.contains(&it))
         });
-        let has_found = |(_, it): (usize, OperationView<'_>)| {
+        let has_found = |(_, it): (usize, &Operation)| {
             matches!(it.outcome, Outcome::Ok { reply: Reply::Deleted { existed: true }, .. })
         };
         let omitted = if others().next().is_some() {

@@ -14,7 +14,6 @@ mod causal;
 mod sequential;
 #[cfg(test)]
 mod tests;
-pub(crate) mod view;
 
 use crate::SearchWatch;
 use crate::lin::{Limits, Verdict};
@@ -99,5 +98,23 @@ pub fn check_levels_watched(
     limits: Limits,
     watch: &SearchWatch,
 ) -> LevelVerdicts {
-    view::check_levels_of_view(history.into(), linearizability, limits, watch)
+    let all_hold = || ConsistencyLevel::ALL.map(|level| (level, LevelVerdict::Holds)).into();
+    if linearizability.is_ok() {
+        return all_hold();
+    }
+    let accesses = access::Accesses::of(history);
+    let mut verdicts = causal::check(&accesses, limits, watch);
+    let sequential = match &verdicts[&ConsistencyLevel::Causal] {
+        violated @ LevelVerdict::Violated(..) => violated.clone(),
+        _ => sequential::check(&accesses.list, limits, watch),
+    };
+    verdicts.insert(ConsistencyLevel::Sequential, sequential.clone());
+    if sequential == LevelVerdict::Holds {
+        verdicts = all_hold();
+    }
+    if let Some(why) = accesses.omitted {
+        let holding = verdicts.values_mut().filter(|verdict| **verdict == LevelVerdict::Holds);
+        holding.for_each(|verdict| *verdict = LevelVerdict::Unknown(why));
+    }
+    verdicts
 }

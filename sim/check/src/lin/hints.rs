@@ -7,10 +7,9 @@
 //! a history in which each open operation has a reply or is left out (Herlihy and Wing, 1990,
 //! section 2.2). Hints only select a completion. So a wrong hint cannot hide a violation.
 
-use super::view::check_store;
+use super::check_store;
 use super::{Limits, Verdict};
 use history::{At, Call, History, Outcome, Reply};
-use history::{HistoryView, KvCall};
 
 /// If the search needs more memory than this, the checker tries the hints.
 const UNAIDED_MEMORY: usize = 4 << 20;
@@ -29,41 +28,29 @@ pub struct Execution<'a> {
 /// Checks the history of a key/value store, like [`check`](super::check). The hints also say that
 /// all other operations with an unknown outcome never took effect.
 pub fn check_with_hints(history: &History, hints: Vec<Execution<'_>>, limits: Limits) -> Verdict {
-    let hint = |it: Execution<'_>| (it.call.clone().into(), it.reply.clone(), it.at);
-    check_hinted(history.into(), hints.into_iter().map(hint).collect(), limits)
-}
-
-/// The fields of an [`Execution`], for any operations.
-pub type ExecutedCall = (KvCall, Reply, At);
-
-/// Like [`check_with_hints`], for any operations.
-pub fn check_hinted(view: HistoryView<'_>, hints: Vec<ExecutedCall>, limits: Limits) -> Verdict {
-    let is_explained =
-        || check_store(HistoryView { history: &complete(view, hints), ..view }, limits).is_ok();
+    let is_explained = || check_store(&complete(history, hints), limits).is_ok();
     // Try without hints first, so that campaigns also test the search that real histories need.
-    match check_store(view, Limits { memory: limits.memory.min(UNAIDED_MEMORY) }) {
+    match check_store(history, Limits { memory: limits.memory.min(UNAIDED_MEMORY) }) {
         Verdict::Unknown(_) if is_explained() => Verdict::Ok,
         Verdict::Ok => Verdict::Ok,
         // With more memory, the search may find an earlier violation or a shorter counterexample.
-        Verdict::Unknown(_) | Verdict::Violated(_) => check_store(view, limits),
+        Verdict::Unknown(_) | Verdict::Violated(_) => check_store(history, limits),
     }
 }
 
 /// The completion that the hints select. A hint that fits no open operation is ignored.
-fn complete(view: HistoryView<'_>, mut hints: Vec<ExecutedCall>) -> History {
-    let mut completion = view.history.clone();
-    let all = completion.operations.iter_mut().zip(view.operations());
-    let open = all.filter(|(_, it)| it.outcome == Outcome::Unknown);
-    let mut open = Vec::from_iter(open.map(|(copy, it)| (copy, it.to_call())));
-    hints.sort_by_key(|(.., at)| *at);
-    for (executed, reply, at) in hints {
+fn complete(history: &History, mut hints: Vec<Execution<'_>>) -> History {
+    let mut completion = history.clone();
+    let all = completion.operations.iter_mut();
+    let mut open = Vec::from_iter(all.filter(|it| it.outcome == Outcome::Unknown));
+    hints.sort_by_key(|hint| hint.at);
+    for Execution { call, reply, at } in hints {
         // Of the operations that fit, the latest overlaps the fewest others.
-        if let Some(nth) = open.iter().rposition(|(it, call)| it.invoked < at && *call == executed)
-        {
-            open.remove(nth).0.outcome = Outcome::Ok { reply, at };
+        if let Some(nth) = open.iter().rposition(|it| it.invoked < at && it.call == *call) {
+            open.remove(nth).outcome = Outcome::Ok { reply: reply.clone(), at };
         }
     }
-    for (operation, _) in open {
+    for operation in open {
         operation.outcome = Outcome::Fail { at: operation.invoked };
     }
     completion
@@ -95,10 +82,11 @@ mod tests {
 
     /// Whether the history is linearizable if this append took effect at this event.
     fn is_explained(history: &History, value: &'static str, nth: u64) -> bool {
-        let hint = (append(value).into(), Reply::Written { version: 1 }, at(nth));
-        let completion = complete(history.into(), vec![hint]);
+        let call = &append(value);
+        let hint = Execution { call, reply: &Reply::Written { version: 1 }, at: at(nth) };
+        let completion = complete(history, vec![hint]);
         assert!(completion.operations.iter().all(|operation| operation.returned().is_some()));
-        check_store((&completion).into(), Limits::default()).is_ok()
+        check_store(&completion, Limits::default()).is_ok()
     }
 
     #[test]

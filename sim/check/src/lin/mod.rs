@@ -29,7 +29,6 @@ mod split;
 mod table;
 mod txn;
 mod unwritten;
-pub(crate) mod view;
 
 #[cfg(test)]
 mod tests;
@@ -44,7 +43,6 @@ pub use search::{Model, NEVER, Search, SearchResult, Timed, sort};
 pub use spec::{Kv, Register, Spec};
 
 use crate::SearchWatch;
-use history::HistoryView;
 use history::{History, ObjectModel};
 use std::collections::VecDeque;
 use std::fmt;
@@ -105,6 +103,11 @@ pub fn check<S: Spec>(history: &History, spec: &S, limits: Limits) -> Verdict {
     Decision::of(history, spec, limits).explain()
 }
 
+/// Like [`check`] with the specification [`Kv`]. Other packages link to this compiled search.
+pub fn check_store(history: &History, limits: Limits) -> Verdict {
+    check(history, &Kv, limits)
+}
+
 /// Like [`check`], for a model that is chosen at run time. `decided` learns whether there is a
 /// violation, before the search for its counterexample.
 pub fn check_as(
@@ -124,7 +127,16 @@ pub fn check_watched(
     watch: &SearchWatch,
     decided: &mut dyn FnMut(bool),
 ) -> Verdict {
-    view::check_view(history.into(), model, limits, watch, decided)
+    fn finish(decision: Decision<'_, impl Spec>, decided: &mut dyn FnMut(bool)) -> Verdict {
+        decided(decision.is_violated());
+        decision.explain()
+    }
+    match model {
+        ObjectModel::Register => {
+            finish(Decision::watched(history, &Register, limits, watch), decided)
+        }
+        ObjectModel::Kv => finish(Decision::watched(history, &Kv, limits, watch), decided),
+    }
 }
 
 /// The first half of a [`check`]: it is known which keys are not linearizable, but not yet why. The
@@ -147,11 +159,11 @@ impl<'h, S: Spec> Decision<'h, S> {
     /// Searches a linearization for each key.
     #[inline(never)]
     pub fn of(history: &'h History, spec: &'h S, limits: Limits) -> Decision<'h, S> {
-        Decision::watched(history.into(), spec, limits, &SearchWatch::default())
+        Decision::watched(history, spec, limits, &SearchWatch::default())
     }
 
-    fn watched(view: HistoryView<'h>, spec: &'h S, limits: Limits, watch: &SearchWatch) -> Self {
-        let (history, partitions) = (view.history, Partitions::of_view(view));
+    fn watched(history: &'h History, spec: &'h S, limits: Limits, watch: &SearchWatch) -> Self {
+        let partitions = Partitions::of(history);
         let mut search = Search::default();
         search.watch = watch.clone();
         let mut partition = Partition::default();

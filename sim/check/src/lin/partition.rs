@@ -8,8 +8,7 @@
 
 use super::search::NEVER;
 use super::table::{Table, hash_bytes};
-use history::{Call, History, Key, OpId, Operation, Outcome, Reply};
-use history::{ClearedStore, HistoryView, OperationView, cleared_store};
+use history::{Call, ClearedStore, History, Key, OpId, Operation, Outcome, Reply, cleared_store};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
@@ -92,8 +91,7 @@ impl<'h> Partition<'h> {
 }
 
 impl<'h> PartitionOp<'h> {
-    /// The operation with its outcome unknown; `None` for a read. Not for the transactions of a
-    /// `TxnTable`, whose calls look like reads: only the search of a component gets those.
+    /// The operation with its outcome unknown; `None` for a read.
     fn with_unknown_outcome(self) -> Option<PartitionOp<'h>> {
         match self.access {
             KeyAccess::Call(call, _) if !call.is_read() => {
@@ -107,7 +105,7 @@ impl<'h> PartitionOp<'h> {
 /// A history, partitioned by key.
 #[doc(hidden)]
 pub struct Partitions<'h> {
-    pub(super) view: HistoryView<'h>,
+    pub(super) history: &'h History,
     /// In order of first appearance.
     keys: Vec<&'h [u8]>,
     /// The operations on all keys, grouped by key.
@@ -127,10 +125,6 @@ pub struct Partitions<'h> {
 impl<'h> Partitions<'h> {
     /// Partitions a history.
     pub fn of(history: &'h History) -> Partitions<'h> {
-        Partitions::of_view(history.into())
-    }
-
-    pub(super) fn of_view(view: HistoryView<'h>) -> Partitions<'h> {
         let mut table = Table::default();
         let mut keys: Vec<&'h [u8]> = Vec::new();
         let mut find = |key: &'h [u8]| {
@@ -142,21 +136,19 @@ impl<'h> Partitions<'h> {
                 id
             })
         };
-        let mut of_key = Vec::with_capacity(view.history.operations.len());
+        let mut of_key = Vec::with_capacity(history.operations.len());
         let mut has_scans = false;
         let (mut links, mut clears) = (BTreeSet::new(), Vec::new());
-        let written = written_keys(view);
-        for operation in view.operations() {
-            let named = is_relevant(operation, &written).then(|| find(operation.key()));
+        let written = written_keys(history);
+        for operation in &history.operations {
+            let named = is_relevant(operation, &written).then(|| find(operation.call.key()));
             of_key.push(named.unwrap_or(u32::MAX));
-            if let (Some(first), Some(txn)) = (named, operation.txn()) {
+            if let (Some(first), Some(txn)) = (named, operation.call.txn()) {
                 links.insert((first, first));
-                links.extend(operation.keys().map(|key| (first, find(key))));
-                clears.extend(cleared_store(&txn).map(|clear| (of_key.len() as u32 - 1, clear)));
+                links.extend(operation.call.keys().map(|key| (first, find(key))));
+                clears.extend(cleared_store(txn).map(|clear| (of_key.len() as u32 - 1, clear)));
             }
-            if let Outcome::Ok { reply: Reply::Entries { items, .. }, .. } =
-                &operation.operation.outcome
-            {
+            if let Outcome::Ok { reply: Reply::Entries { items, .. }, .. } = &operation.outcome {
                 has_scans = true;
                 items.iter().for_each(|(key, ..)| {
                     find(key);
@@ -180,7 +172,8 @@ impl<'h> Partitions<'h> {
             to[*key as usize] += 1;
         }
         let (sorted, scans) = Default::default();
-        let mut partitions = Partitions { view, keys, ops, starts, sorted, scans, links, clears };
+        let mut partitions =
+            Partitions { history, keys, ops, starts, sorted, scans, links, clears };
         if has_scans {
             partitions.assign_scans(&written);
         }
@@ -222,7 +215,7 @@ impl<'h> Partitions<'h> {
     fn assign_scans(&mut self, written: &WrittenKeys<'_>) {
         self.sorted = (0..self.keys.len() as u32).collect();
         self.sorted.sort_by_key(|key| self.keys[*key as usize]);
-        for (op, operation) in self.view.history.operations.iter().enumerate() {
+        for (op, operation) in self.history.operations.iter().enumerate() {
             let (Call::Scan { prefix, after, .. }, Outcome::Ok { reply, .. }) =
                 (&operation.call, &operation.outcome)
             else {
@@ -249,7 +242,7 @@ impl<'h> Partitions<'h> {
     /// Replaces the contents of `partition` with the operations on a key. `key` is the position of
     /// the key, from 0.
     pub fn fill(&self, key: usize, partition: &mut Partition<'h>) {
-        let history: &'h History = self.view.history;
+        let history: &'h History = self.history;
         partition.key = self.keys[key];
         partition.absent = history.absent.as_deref();
         partition.ops.clear();
@@ -296,15 +289,15 @@ type WrittenKeys<'h> = BTreeMap<&'h [u8], u64>;
 
 /// Collects the written keys if a scan reported that more keys follow. Otherwise the result is
 /// empty, because no check needs the keys.
-fn written_keys(view: HistoryView<'_>) -> WrittenKeys<'_> {
+fn written_keys(history: &History) -> WrittenKeys<'_> {
     let says_more = |operation: &Operation| {
         matches!(&operation.outcome, Outcome::Ok { reply: Reply::Entries { more: true, .. }, .. })
     };
     let mut written = WrittenKeys::new();
-    if view.history.operations.iter().any(says_more) {
-        for operation in view.operations() {
-            if !operation.is_read() && !matches!(operation.outcome, Outcome::Fail { .. }) {
-                for key in operation.keys() {
+    if history.operations.iter().any(says_more) {
+        for operation in &history.operations {
+            if !operation.call.is_read() && !matches!(operation.outcome, Outcome::Fail { .. }) {
+                for key in operation.call.keys() {
                     written.entry(&**key).or_insert(operation.invoked.nth);
                 }
             }
@@ -314,10 +307,10 @@ fn written_keys(view: HistoryView<'_>) -> WrittenKeys<'_> {
 }
 
 /// Whether an operation constrains the key that it names. A scan does so only if it is malformed.
-fn is_relevant(operation: OperationView<'_>, written: &WrittenKeys<'_>) -> bool {
+fn is_relevant(operation: &Operation, written: &WrittenKeys<'_>) -> bool {
     match (&operation.outcome, &operation.call) {
         (Outcome::Fail { .. }, _) => false,
-        (Outcome::Unknown, _) => !operation.is_read(),
+        (Outcome::Unknown, _) => !operation.call.is_read(),
         (Outcome::Ok { .. }, Call::Scan { .. }) => is_malformed(&operation, written),
         (Outcome::Ok { .. }, _) => true,
     }

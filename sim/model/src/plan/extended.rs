@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 pub enum PlannedCall {
     /// One command of Redis, or several between `MULTI` and `EXEC`.
     Redis(Vec<PlannedCommand>),
-    /// Deletes all keys in the store of a key: see [`kvapi::Action::Clear`].
+    /// Deletes all keys in the store of a key: see [`kvapi::OpKind::Clear`].
     Clear { store_of: String, listed: u64 },
     /// A `Clear` in a transaction that also reads the key, or guards it. The store must not clear.
     MixedClear { store_of: String, guarded: bool },

@@ -6,12 +6,9 @@
 //! checked for linearizability. For this check, the service need not report anything about itself.
 
 use super::Knobs;
-use super::logged_call::LoggedCall;
 use futures::future::BoxFuture;
-use history::KvCall;
 use history::{Call, Key, Reply, quoted};
-use kvapi::Transaction;
-use kvapi::{ChangePage, ClockTick};
+use kvapi::{ChangePage, ClockTick, Txn};
 use labrpc::{Env, Index, NodeId, Time};
 use std::fmt;
 use std::time::Duration;
@@ -36,10 +33,10 @@ pub trait KvSystem: Send + Sync {
         None
     }
 
-    /// Like `decode_command`, for any operations, and for a command from [`KvClerk::call_batch`].
-    #[doc(hidden)]
-    fn decode_calls(&self, group: u32, command: &[u8]) -> Vec<LoggedCall> {
-        Vec::from_iter(self.decode_command(group, command).map(LoggedCall::from))
+    /// Like `decode_command`, for a service whose commands can contain several operations: see
+    /// [`KvClerk::call_batch`]. Implement only one of the two.
+    fn decode_calls(&self, group: u32, command: &[u8]) -> Vec<LoggedOperation> {
+        Vec::from_iter(self.decode_command(group, command))
     }
 
     /// Decodes the ticks in a command that is not an operation of a client. Each tick comes with
@@ -67,13 +64,11 @@ pub trait KvSystem: Send + Sync {
     }
 
     /// Whether transactions may contain extended operations, such as that of `SETRANGE`.
-    #[doc(hidden)]
     fn has_extended_ops(&self) -> bool {
         false
     }
 
     /// The procedures of an operator, if the store has them.
-    #[doc(hidden)]
     fn operated(&self) -> Option<&dyn super::operated_cluster::OperatedCluster> {
         None
     }
@@ -198,16 +193,14 @@ pub trait KvClerk: Send {
     /// Executes the first transactions of a batch in order, at least one, and returns their
     /// replies. Unless all transactions only read, they share one log entry. The default passes a
     /// single transaction to [`KvClerk::call`].
-    #[doc(hidden)]
     fn call_batch(
         &mut self,
-        batch: Vec<Transaction>,
+        batch: Vec<Txn>,
         deadline: Time,
     ) -> BoxFuture<'_, Result<Vec<ClerkReply>, CallError>> {
         Box::pin(async move {
             let [txn] = <[_; 1]>::try_from(batch).or(Err(CallError::Unsupported))?;
-            let call = KvCall::Txn(txn).into_call().ok_or(CallError::Unsupported)?;
-            Ok(vec![self.call(&call, deadline).await?])
+            Ok(vec![self.call(&Call::Txn(txn), deadline).await?])
         })
     }
 
@@ -253,10 +246,4 @@ pub enum CallError {
     /// Like `Refused`, but a retry cannot help: the service does not support the operation, or the
     /// operation exceeds a limit.
     Unsupported,
-}
-
-/// Whether a call is a transaction on the keys of several shards.
-#[doc(hidden)]
-pub fn spans_shards(call: &Call, shard_of: impl Fn(&Key) -> Option<u32>) -> bool {
-    KvCall::from(call.clone()).spans_shards(shard_of)
 }

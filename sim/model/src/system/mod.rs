@@ -16,7 +16,6 @@ mod disk;
 #[doc(hidden)]
 pub mod front_end;
 pub mod kv;
-pub(crate) mod logged_call;
 mod message;
 pub(crate) mod operated_cluster;
 pub(crate) mod operated_ring;

@@ -17,17 +17,16 @@ use crate::store::reference_store::StoreLimits;
 use crate::store::reply_matches_log::{self, ReplyMatchesLog};
 use crate::store::stale_read::{self, StaleReads};
 use crate::store::watch::Watchers;
-use history::{Call, Key};
-use history::{KvCall, escaped};
+use history::{Call, Key, escaped};
 use labrpc::sim::{EventTime, NodeSet, Packet, View};
 use labrpc::{Index, NodeId, ShardChange, Time};
-use sim_check::ExecutedCall;
 use sim_check::lin::Execution;
+use sim_model::RunSpec;
 use sim_model::checks::{CheckInfo, Needs, Violation};
 use sim_model::plan::{Client, KvOp, Plan};
 use sim_model::system::SystemUnderTest;
+use sim_model::system::kv::LoggedOperation;
 use sim_model::system::kv::{ClerkReply, LogPosition, ReplicaReply};
-use sim_model::{LoggedCall, RunSpec};
 use std::sync::Arc;
 
 /// The traffic of one group.
@@ -250,12 +249,12 @@ impl Oracles {
 
     /// Checks that a group does not execute a client's operation again. Call this once for each
     /// entry, when the first server applies the entry.
-    pub fn call_executed(
+    pub fn operation_executed(
         &mut self,
         stamp: EventTime,
         group: GroupIndex,
         index: Index,
-        entry: &LoggedCall,
+        entry: &LoggedOperation,
     ) -> Option<Violation> {
         self.stamp = stamp;
         let replies = self.replies.as_mut()?;
@@ -273,17 +272,12 @@ impl Oracles {
 
     /// The writes that were executed, but whose replies no client has received. `None`: the service
     /// does not expose its log.
-    pub fn unacknowledged_calls(&self) -> Option<Vec<ExecutedCall>> {
-        self.replies.as_ref().map(ReplyMatchesLog::unacknowledged_calls)
-    }
-
-    /// The same writes, in the form of release 0.1.2.
     pub fn unacknowledged(&self) -> Option<Vec<Execution<'_>>> {
         self.replies.as_ref().map(ReplyMatchesLog::unacknowledged)
     }
 
     /// Whether the operation in `entry` has been executed before.
-    pub fn has_executed_call(&self, group: GroupIndex, index: Index, entry: &LoggedCall) -> bool {
+    pub fn has_executed(&self, group: GroupIndex, index: Index, entry: &LoggedOperation) -> bool {
         self.replies
             .as_ref()
             .is_some_and(|replies| replies.has_executed(group.log_position(index), entry))
@@ -291,12 +285,12 @@ impl Oracles {
 
     /// Checks a refused operation. The server has applied the log up to `index`, and may refuse the
     /// operation only if the group does not own the shard.
-    pub fn call_refused(
+    pub fn operation_refused(
         &self,
         stamp: EventTime,
         group: GroupIndex,
         index: Index,
-        call: &KvCall,
+        call: &Call,
     ) -> Option<Violation> {
         let place = group.log_position(index);
         self.replies.as_ref().filter(|replies| replies.owns_shard_of(place, call))?;
@@ -308,7 +302,7 @@ impl Oracles {
     }
 
     /// Records that a client of a key/value service invokes an operation.
-    pub fn call_invoked(&mut self, client: u32, call: &KvCall) {
+    pub fn operation_invoked(&mut self, client: u32, call: &Call) {
         if let Some(replies) = &mut self.replies {
             replies.invoked(client);
             self.expiry.invoked(self.stamp.at, client, call);
@@ -324,11 +318,11 @@ impl Oracles {
     }
 
     /// Compares the reply to a client's operation with the log.
-    pub fn call_completed(
+    pub fn operation_completed(
         &mut self,
         stamp: EventTime,
         client: u32,
-        call: &KvCall,
+        call: &Call,
         reply: &ClerkReply,
     ) -> Option<Violation> {
         self.stamp = stamp;

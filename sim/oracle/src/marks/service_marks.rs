@@ -3,8 +3,7 @@
 
 use super::{MARKS, Mark, MarkSet};
 use crate::ghost::GroupIndex;
-use history::KvCall;
-use history::Reply;
+use history::{Call, Reply};
 use kvapi::TxnReply;
 use labrpc::{Event, Role, ShardChange};
 use sim_model::system::kv::ClerkReply;
@@ -86,12 +85,11 @@ impl ServiceMarks {
     }
 
     /// Counts the marks that the reply to an operation reaches.
-    pub fn call_completed(&mut self, client: u32, call: &KvCall, answer: &ClerkReply) {
+    pub fn operation_completed(&mut self, client: u32, call: &Call, answer: &ClerkReply) {
         if matches!(answer.reply, Reply::Txn(TxnReply::Aborted)) {
             self.hit(Mark::TransactionAborted);
         }
-        let (KvCall::Scan { after, .. }, Reply::Entries { more, .. }) = (call, &answer.reply)
-        else {
+        let (Call::Scan { after, .. }, Reply::Entries { more, .. }) = (call, &answer.reply) else {
             return;
         };
         if *more {
@@ -300,11 +298,11 @@ mod tests {
     #[test]
     fn the_pages_of_a_scan_reach_marks() {
         let page = |marks: &mut ServiceMarks, after: Option<&'static str>, more, groups: &[u32]| {
-            let call = KvCall::Scan { prefix: "k".into(), limit: 1, after: after.map(Into::into) };
+            let call = Call::Scan { prefix: "k".into(), limit: 1, after: after.map(Into::into) };
             let place = |group: &u32| LogPosition { group: *group, index: Index(1) };
             let reply = Reply::Entries { items: Vec::new(), more, index: 0 };
             let positions = groups.iter().map(place).collect();
-            marks.call_completed(1, &call, &ClerkReply { reply, positions });
+            marks.operation_completed(1, &call, &ClerkReply { reply, positions });
         };
         let mut marks = ServiceMarks::default();
         page(&mut marks, None, false, &[2, 2]);

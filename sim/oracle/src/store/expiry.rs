@@ -11,10 +11,8 @@
 use super::reference_map::{StorePoint, TimeToLive};
 use super::reference_store::{Store, StoreId};
 use crate::ghost::CheckResult;
-use history::{Key, quoted};
-use history::{KvCall, MAX_TICK};
-use kvapi::Ttl;
-use kvapi::{Action, KeyOp};
+use history::{Call, Key, MAX_TICK, quoted};
+use kvapi::{OpKind, Ttl, TxnOp};
 use labrpc::Time;
 use labrpc::sim::TRUE_RATE;
 use sim_model::checks::{CheckInfo, Needs, When};
@@ -88,7 +86,7 @@ pub struct ExpiryBounds {
     jumps: Vec<(StoreId, Time, Duration)>,
     /// The operations that set a time to live and have no reply, with their clients and the times
     /// of their invocations, in this order.
-    open: Vec<(u32, KvCall, Time)>,
+    open: Vec<(u32, Call, Time)>,
     /// For each entry that set a time to live: the earliest time at which its operation began.
     began: BTreeMap<(StoreId, StorePoint), Time>,
     needless_ticks: BTreeMap<StoreId, u32>,
@@ -120,14 +118,14 @@ impl ExpiryBounds {
         self.jumps.push((store, now, by.min(MAX_TICK)));
     }
 
-    pub fn invoked(&mut self, now: Time, client: u32, call: &KvCall) {
-        let sets_ttl = |op: &KeyOp| {
+    pub fn invoked(&mut self, now: Time, client: u32, call: &Call) {
+        let sets_ttl = |op: &TxnOp| {
             matches!(
-                op.action,
-                Action::Set { ttl: Ttl::Millis(_), .. } | Action::Touch(Ttl::Millis(_))
+                op.kind,
+                OpKind::Set { ttl: Ttl::Millis(_), .. } | OpKind::Touch(Ttl::Millis(_))
             )
         };
-        if matches!(call, KvCall::Txn(txn) if txn.ops.iter().any(sets_ttl)) {
+        if matches!(call, Call::Txn(txn) if txn.ops.iter().any(sets_ttl)) {
             self.open.push((client, call.clone(), now));
         }
     }
@@ -140,7 +138,7 @@ impl ExpiryBounds {
 
     /// Records that an entry executes an operation. If several open operations are equal, assumes
     /// the earliest.
-    pub fn executed(&mut self, point: (StoreId, StorePoint), call: &KvCall) {
+    pub fn executed(&mut self, point: (StoreId, StorePoint), call: &Call) {
         let invoked = self.open.iter().find(|(_, open, _)| open == call).map(|(.., at)| *at);
         if let Some(invoked) = invoked.or(self.first_restore) {
             self.began.insert(point, invoked);
@@ -217,8 +215,8 @@ mod tests {
 
     /// At 500 ms, a client gives a key a second to live. The key expires at `millis`.
     fn expire_at(millis: u64, faults: impl Fn(&mut ExpiryBounds)) -> CheckResult {
-        let set = Action::Set { value: "v".into(), flags: 0, ttl: Ttl::Millis(1_000) };
-        let call = KvCall::Txn(KeyOp::new("k", set).into());
+        let set = OpKind::Set { value: "v".into(), flags: 0, ttl: Ttl::Millis(1_000) };
+        let call = Call::Txn(TxnOp::new("k", set).into());
         let at = StorePoint::default();
         let mut bounds = ExpiryBounds::default();
         let mut reference = ReferenceMap::default();

@@ -10,10 +10,8 @@
 use super::reference_changes::ReferenceChanges;
 use super::reference_operations::{KeyEffect, OpContext, evaluate};
 use bytes::Bytes;
-use history::{Expect, Key, Reply, Value};
-use history::{KvCall, MAX_TTL_MILLIS, MAX_VALUE, cleared_store};
-use kvapi::{Action, Transaction};
-use kvapi::{ChangeKind, ClockTick, KeyChange, KeyInfo, OpStatus, Ttl, TxnReply};
+use history::{Call, Expect, Key, MAX_TTL_MILLIS, MAX_VALUE, Reply, Value, cleared_store};
+use kvapi::{ChangeKind, ClockTick, KeyChange, KeyInfo, OpKind, OpStatus, Ttl, Txn, TxnReply};
 use labrpc::Index;
 use sim_model::BackupKey;
 use std::collections::{BTreeMap, BTreeSet};
@@ -90,28 +88,28 @@ const PER_TTL: u64 = 5;
 impl ReferenceMap {
     /// Executes an operation that is later than all others. Returns the result of a write, and
     /// `None` for a read or for an append that exceeds the limit of a value.
-    pub fn execute(&mut self, at: StorePoint, call: &KvCall) -> Option<Reply> {
+    pub fn execute(&mut self, at: StorePoint, call: &Call) -> Option<Reply> {
         let (present, version) = self.get(call.key(), at);
         match call {
-            KvCall::Get { .. } | KvCall::Scan { .. } => None,
-            KvCall::Put { key, value } => Some(self.put(at, key, value)),
-            KvCall::Append { value, .. }
+            Call::Get { .. } | Call::Scan { .. } => None,
+            Call::Put { key, value } => Some(self.put(at, key, value)),
+            Call::Append { value, .. }
                 if present.map_or(0, <[u8]>::len) + value.len() > MAX_VALUE =>
             {
                 None
             }
-            KvCall::Append { key, value } => {
+            Call::Append { key, value } => {
                 self.change(at, key, KeyEffect::Append(value.clone()));
                 Some(Reply::Written { version: version + 1 })
             }
-            KvCall::Delete { key } => {
+            Call::Delete { key } => {
                 let existed = present.is_some();
                 if existed {
                     self.change(at, key, KeyEffect::Delete);
                 }
                 Some(Reply::Deleted { existed })
             }
-            KvCall::Cas { key, expect, value } => {
+            Call::Cas { key, expect, value } => {
                 let matches = match expect {
                     Expect::Value(expect) => expect.as_deref() == present,
                     Expect::Version(expect) => *expect == version,
@@ -122,7 +120,7 @@ impl ReferenceMap {
                 }
                 Some(Reply::CasFailed { value: present.map(Bytes::copy_from_slice), version })
             }
-            KvCall::Txn(txn) => Some(Reply::Txn(self.transact(at, txn))),
+            Call::Txn(txn) => Some(Reply::Txn(self.transact(at, txn))),
         }
     }
 
@@ -133,7 +131,7 @@ impl ReferenceMap {
     }
 
     /// Executes a transaction. If it is read-only, `at` may be in the past.
-    pub fn transact(&mut self, at: StorePoint, txn: &Transaction) -> TxnReply {
+    pub fn transact(&mut self, at: StorePoint, txn: &Txn) -> TxnReply {
         let revision = |key| self.stored(key, at).map_or(0, |stored| stored.revision);
         if txn.guards.iter().any(|guard| revision(&guard.key) != guard.revision) {
             return TxnReply::Aborted;
@@ -147,8 +145,8 @@ impl ReferenceMap {
             let (result, effect) = evaluate(op, self.describe(&op.key, at), context);
             context.returned += result.value.as_ref().map_or(0, Bytes::len);
             context.previous = Some(&op.key);
-            skipped = match (skipped, result.status, &op.action) {
-                (0, OpStatus::ConditionFailed, Action::Require { next, .. }) => *next,
+            skipped = match (skipped, result.status, &op.kind) {
+                (0, OpStatus::ConditionFailed, OpKind::Require { next, .. }) => *next,
                 _ => u32::saturating_sub(skipped, 1),
             };
             if let Some(effect) = effect {
@@ -333,7 +331,7 @@ impl ReferenceMap {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kvapi::KeyOp;
+    use kvapi::TxnOp;
 
     fn b(text: &'static str) -> Bytes {
         Bytes::from_static(text.as_bytes())
@@ -347,22 +345,19 @@ mod tests {
     fn the_value_of_a_key_is_known_at_any_point() {
         let mut reference = ReferenceMap::default();
         let written = |version| Some(Reply::Written { version });
-        let append = |value| KvCall::Append { key: b("k"), value: b(value) };
+        let append = |value| Call::Append { key: b("k"), value: b(value) };
         assert_eq!(reference.execute(at(2), &append("a")), written(1));
         assert_eq!(reference.execute(at(3), &append("b")), written(2));
         assert_eq!(
-            reference.execute(at(5), &KvCall::Delete { key: b("k") }),
+            reference.execute(at(5), &Call::Delete { key: b("k") }),
             Some(Reply::Deleted { existed: true })
         );
-        let cas = |expect| KvCall::Cas { key: b("k"), expect, value: b("c") };
+        let cas = |expect| Call::Cas { key: b("k"), expect, value: b("c") };
         let found_nothing = Some(Reply::CasFailed { value: None, version: 0 });
         assert_eq!(reference.execute(at(6), &cas(Expect::Value(Some(b("ab"))))), found_nothing);
         assert_eq!(reference.execute(at(6), &cas(Expect::Present)), found_nothing);
         assert_eq!(reference.execute(at(7), &cas(Expect::Version(0))), written(1));
-        assert_eq!(
-            reference.execute(at(8), &KvCall::Put { key: b("l"), value: b("z") }),
-            written(1)
-        );
+        assert_eq!(reference.execute(at(8), &Call::Put { key: b("l"), value: b("z") }), written(1));
         let get = |index| reference.get(&b("k"), at(index));
         assert_eq!(
             [get(1), get(2), get(4)],
@@ -380,7 +375,7 @@ mod tests {
     #[test]
     fn the_content_moves_with_the_store() {
         let mut reference = ReferenceMap::default();
-        let append = |value| KvCall::Append { key: b("k"), value: b(value) };
+        let append = |value| Call::Append { key: b("k"), value: b(value) };
         reference.execute(StorePoint { tenure: 0, index: Index(9) }, &append("a"));
         let there = StorePoint { tenure: 1, index: Index(3) };
         assert_eq!(reference.execute(there, &append("b")), Some(Reply::Written { version: 2 }));
@@ -391,9 +386,9 @@ mod tests {
         assert_eq!(reference.get(&b("k"), there).0, Some(&b"ab"[..]));
     }
 
-    fn expiring(key: &'static str, millis: u64) -> KvCall {
-        let set = Action::Set { value: b("v"), flags: 7, ttl: Ttl::Millis(millis) };
-        KvCall::Txn(KeyOp::new(key, set).into())
+    fn expiring(key: &'static str, millis: u64) -> Call {
+        let set = OpKind::Set { value: b("v"), flags: 7, ttl: Ttl::Millis(millis) };
+        Call::Txn(TxnOp::new(key, set).into())
     }
 
     #[test]
@@ -401,7 +396,7 @@ mod tests {
         let mut reference = ReferenceMap::default();
         reference.execute(at(1), &expiring("b", 1));
         reference.execute(at(2), &expiring("a", 2));
-        reference.execute(at(3), &KvCall::Append { key: b("a"), value: b("w") });
+        reference.execute(at(3), &Call::Append { key: b("a"), value: b("w") });
         let mut tick = |index, from, to| {
             let expired = reference.tick(at(index), ClockTick { from, to })?;
             Some(expired.into_iter().map(|(key, _)| key).collect::<Vec<_>>())

@@ -5,8 +5,7 @@
 
 use bytes::Bytes;
 use history::{MAX_BATCH_BYTES, MAX_VALUE, add_decimals};
-use kvapi::{Action, KeyOp};
-use kvapi::{KeyInfo, OpResult, OpStatus, Precondition, Requirement, Ttl};
+use kvapi::{KeyInfo, OpKind, OpResult, OpStatus, Precondition, Requirement, Ttl, TxnOp};
 
 /// A change of one key.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -42,7 +41,7 @@ pub struct OpContext<'a> {
 /// The result of an operation, and its effect if it changes the key. `found` describes the key, if
 /// it exists.
 pub fn evaluate(
-    op: &KeyOp,
+    op: &TxnOp,
     found: Option<(KeyInfo, &[u8])>,
     context: OpContext<'_>,
 ) -> (OpResult, Option<KeyEffect>) {
@@ -54,7 +53,7 @@ pub fn evaluate(
     let (status, effect) = if context.is_skipped || !holds(op.condition, before) {
         (OpStatus::ConditionFailed, None)
     } else {
-        perform(&op.action, found, context).unwrap_or_else(|failure| (failure, None))
+        perform(&op.kind, found, context).unwrap_or_else(|failure| (failure, None))
     };
     (OpResult { status, before, value: value.map(Bytes::copy_from_slice) }, effect)
 }
@@ -74,47 +73,47 @@ fn holds(condition: Precondition, key: Option<KeyInfo>) -> bool {
 /// The status of an operation that has succeeded and its effect, or the status of a failure.
 type Performed = Result<(OpStatus, Option<KeyEffect>), OpStatus>;
 
-fn perform(action: &Action, found: Option<(KeyInfo, &[u8])>, context: OpContext<'_>) -> Performed {
+fn perform(kind: &OpKind, found: Option<(KeyInfo, &[u8])>, context: OpContext<'_>) -> Performed {
     let old = found.map(|(_, value)| value);
     let has_ttl = found.is_some_and(|(info, _)| info.ttl_millis.is_some());
     let demand = |holds: bool| holds.then_some(None).ok_or(OpStatus::ConditionFailed);
-    let effect = match *action {
-        Action::Read | Action::Touch(Ttl::Keep) => None,
-        Action::Delete
-        | Action::Set { ttl: Ttl::Millis(0), .. }
-        | Action::Touch(Ttl::Millis(0)) => found.map(|_| KeyEffect::Delete),
-        Action::Touch(Ttl::Never) if !has_ttl => None,
-        Action::Touch(ttl) => found.map(|_| KeyEffect::Touch(ttl)),
-        Action::Set { ref value, flags, ttl } => {
+    let effect = match *kind {
+        OpKind::Read | OpKind::Touch(Ttl::Keep) => None,
+        OpKind::Delete
+        | OpKind::Set { ttl: Ttl::Millis(0), .. }
+        | OpKind::Touch(Ttl::Millis(0)) => found.map(|_| KeyEffect::Delete),
+        OpKind::Touch(Ttl::Never) if !has_ttl => None,
+        OpKind::Touch(ttl) => found.map(|_| KeyEffect::Touch(ttl)),
+        OpKind::Set { ref value, flags, ttl } => {
             Some(KeyEffect::Put { value: value.clone(), flags: Some(flags), ttl })
         }
-        Action::Append(ref more) | Action::Prepend(ref more)
+        OpKind::Append(ref more) | OpKind::Prepend(ref more)
             if old.map_or(0, <[u8]>::len) + more.len() > MAX_VALUE =>
         {
             return Err(OpStatus::ValueTooLarge);
         }
-        Action::Append(ref more) => Some(KeyEffect::Append(more.clone())),
-        Action::Prepend(ref more) => Some(KeyEffect::Prepend(more.clone())),
-        Action::Incr(by) => return count(signed(old)?.checked_add(by).ok_or(OpStatus::Overflow)?),
-        Action::IncrUnsigned(by) => return count(unsigned(old)?.wrapping_add(by)),
-        Action::DecrUnsigned(by) => return count(unsigned(old)?.saturating_sub(by)),
-        Action::Require { ref test, .. } => demand(meets(test, found))?,
-        Action::SetRange { offset, ref bytes } if offset as usize + bytes.len() > MAX_VALUE => {
+        OpKind::Append(ref more) => Some(KeyEffect::Append(more.clone())),
+        OpKind::Prepend(ref more) => Some(KeyEffect::Prepend(more.clone())),
+        OpKind::Incr(by) => return count(signed(old)?.checked_add(by).ok_or(OpStatus::Overflow)?),
+        OpKind::IncrUnsigned(by) => return count(unsigned(old)?.wrapping_add(by)),
+        OpKind::DecrUnsigned(by) => return count(unsigned(old)?.saturating_sub(by)),
+        OpKind::Require { ref test, .. } => demand(meets(test, found))?,
+        OpKind::SetRange { offset, ref bytes } if offset as usize + bytes.len() > MAX_VALUE => {
             return Err(OpStatus::ValueTooLarge);
         }
-        Action::SetRange { offset, ref bytes } => {
+        OpKind::SetRange { offset, ref bytes } => {
             let old = old.unwrap_or_default().iter().copied();
             let start = old.clone().chain(std::iter::repeat(0)).take(offset as usize);
             let end = old.skip(offset as usize + bytes.len());
             rewrite(start.chain(bytes.iter().copied()).chain(end).collect())
         }
-        Action::AddDecimal(ref amount) => {
+        OpKind::AddDecimal(ref amount) => {
             rewrite(add_decimals(old.unwrap_or(b"0"), amount)?.into())
         }
-        Action::CopyPrevious => {
+        OpKind::CopyPrevious => {
             Some(KeyEffect::Copy(context.previous.ok_or(OpStatus::ConditionFailed)?.clone()))
         }
-        Action::Clear { .. } => demand(context.clears)?,
+        OpKind::Clear { .. } => demand(context.clears)?,
     };
     Ok((OpStatus::Done, effect))
 }
@@ -160,27 +159,27 @@ mod tests {
     const INFO: KeyInfo =
         KeyInfo { len: 0, flags: 0, version: 2, revision: 7, value_revision: 5, ttl_millis: None };
 
-    fn status(kind: Action, value: &str) -> OpStatus {
-        evaluate(&KeyOp::new("k", kind), Some((INFO, value.as_bytes())), OpContext::default())
+    fn status(kind: OpKind, value: &str) -> OpStatus {
+        evaluate(&TxnOp::new("k", kind), Some((INFO, value.as_bytes())), OpContext::default())
             .0
             .status
     }
 
     #[test]
     fn each_kind_of_counter_has_its_own_form_and_range() {
-        assert_eq!(status(Action::Incr(-3), "1"), OpStatus::Counted(-2));
-        assert_eq!(status(Action::Incr(i64::MAX), "1"), OpStatus::Overflow);
+        assert_eq!(status(OpKind::Incr(-3), "1"), OpStatus::Counted(-2));
+        assert_eq!(status(OpKind::Incr(i64::MAX), "1"), OpStatus::Overflow);
         for value in ["", "01", "+1", "-0", " 1"] {
-            assert_eq!(status(Action::Incr(1), value), OpStatus::NotANumber, "{value:?}");
+            assert_eq!(status(OpKind::Incr(1), value), OpStatus::NotANumber, "{value:?}");
         }
-        assert_eq!(status(Action::IncrUnsigned(u64::MAX), " +02\n"), OpStatus::Counted(1));
-        assert_eq!(status(Action::DecrUnsigned(3), "2"), OpStatus::Counted(0));
-        assert_eq!(status(Action::IncrUnsigned(1), "-1"), OpStatus::NotANumber);
+        assert_eq!(status(OpKind::IncrUnsigned(u64::MAX), " +02\n"), OpStatus::Counted(1));
+        assert_eq!(status(OpKind::DecrUnsigned(3), "2"), OpStatus::Counted(0));
+        assert_eq!(status(OpKind::IncrUnsigned(1), "-1"), OpStatus::NotANumber);
     }
 
     #[test]
     fn a_failed_operation_returns_the_value_unless_the_reply_is_full() {
-        let op = KeyOp::new("k", Action::Delete).only_if(Precondition::Absent).returning_value();
+        let op = TxnOp::new("k", OpKind::Delete).only_if(Precondition::Absent).returning_value();
         let outcome = |returned| {
             let (result, effect) =
                 evaluate(&op, Some((INFO, b"v")), OpContext { returned, ..OpContext::default() });

@@ -3,8 +3,7 @@
 //! it.
 
 use super::reference_map::{ReferenceMap, StorePoint};
-use history::KvCall;
-use history::Reply;
+use history::{Call, Reply};
 use kvapi::TxnReply;
 use labrpc::{Index, ShardChange};
 use sim_model::system::kv::LogPosition;
@@ -139,7 +138,7 @@ impl Store {
     }
 
     /// Executes an operation of a client session, and adds its result to the last reply.
-    pub fn execute(&mut self, at: StorePoint, session: u64, call: &KvCall) -> Option<Reply> {
+    pub fn execute(&mut self, at: StorePoint, session: u64, call: &Call) -> Option<Reply> {
         let reply = self.reference.execute(at, call);
         let results = match &reply {
             Some(Reply::Txn(TxnReply::Committed(results))) => results.len() as u64,
@@ -204,7 +203,7 @@ mod tests {
         let mut store = Store::new(StoreId::Group(2));
         let at = store.current_point(place(2, 9)).expect("the group owns its store");
         for session in 1..=5 {
-            store.execute(at, session, &KvCall::Delete { key: "k".into() });
+            store.execute(at, session, &Call::Delete { key: "k".into() });
         }
         let bytes = |sessions| {
             store.bytes(StoreLimits { sessions, change_bytes: 0, has_revisions: true }) - PER_STORE

@@ -23,17 +23,14 @@ use super::reference_map::{ReferenceMap, StorePoint, TimeToLive};
 use super::reference_store::{Store, StoreId, StoreLimits, value_bytes};
 use super::storage_bounds::StorageBounds;
 use crate::ghost::CheckResult;
-use history::{At, Call, Key, Reply};
-use history::{KvCall, MAX_BATCH_BYTES};
+use history::{At, Call, Key, MAX_BATCH_BYTES, Reply};
 use kvapi::ClockTick;
 use labrpc::{Index, ShardChange};
-use sim_check::ExecutedCall;
 use sim_check::lin::Execution;
-use sim_model::LoggedCall;
 use sim_model::checks::{CheckInfo, Needs, When};
+use sim_model::system::kv::LoggedOperation;
 use sim_model::system::kv::{ClerkReply, LogPosition};
 use std::collections::BTreeMap;
-use std::sync::OnceLock;
 
 pub(crate) static INFO: CheckInfo = CheckInfo {
     id: "reply-matches-log",
@@ -62,9 +59,7 @@ pub(crate) const OF_READS: &str = "Find the server that answered. If its state w
 
 /// An operation that was executed.
 struct Executed {
-    call: KvCall,
-    /// Only for [`ReplyMatchesLog::unacknowledged`], which lends it.
-    released: OnceLock<Option<Call>>,
+    call: Call,
     /// The event at which the first server executed it.
     event: At,
     /// The point in the life of the store; `None` if the group did not own the store.
@@ -207,30 +202,20 @@ impl ReplyMatchesLog {
     }
 
     /// The writes that were executed, but whose replies no client has received.
-    pub fn unacknowledged_calls(&self) -> Vec<ExecutedCall> {
-        self.open().map(|(it, reply)| (it.call.clone(), reply.clone(), it.event)).collect()
-    }
-
-    /// The same writes, in the form of release 0.1.2.
     pub fn unacknowledged(&self) -> Vec<Execution<'_>> {
-        let all = self.open().filter_map(|(it, reply)| {
-            let call = it.released.get_or_init(|| it.call.clone().into_call()).as_ref()?;
-            Some(Execution { call, reply, at: it.event })
-        });
-        all.collect()
-    }
-
-    fn open(&self) -> impl Iterator<Item = (&Executed, &Reply)> {
         let all = self.executed.values().flatten();
         let open = all.filter(|executed| !executed.acknowledged && !executed.call.is_read());
-        open.filter_map(|executed| Some((executed, executed.reply.as_ref()?)))
+        open.filter_map(|it| {
+            Some(Execution { call: &it.call, reply: it.reply.as_ref()?, at: it.event })
+        })
+        .collect()
     }
 
     /// Whether the operation has been executed.
     pub fn has_executed(
         &self,
         place: LogPosition,
-        LoggedCall { id, call, .. }: &LoggedCall,
+        LoggedOperation { id, call, .. }: &LoggedOperation,
     ) -> bool {
         let group = matches!(self.store_of(call.key(), place.group), StoreId::Group(_))
             .then_some(place.group);
@@ -239,7 +224,7 @@ impl ReplyMatchesLog {
 
     /// Whether the group owns the shard of this operation after the entry at `place`. A
     /// transaction on the keys of several shards has no shard: every group must refuse it.
-    pub fn owns_shard_of(&self, place: LogPosition, call: &KvCall) -> bool {
+    pub fn owns_shard_of(&self, place: LogPosition, call: &Call) -> bool {
         let id = self.store_of(call.key(), place.group);
         matches!(id, StoreId::Shard(_))
             && !call.spans_shards(&self.shard_of)
@@ -252,7 +237,7 @@ impl ReplyMatchesLog {
         &mut self,
         event: At,
         place: LogPosition,
-        LoggedCall { id: by, call, has_receipt }: &LoggedCall,
+        LoggedOperation { id: by, call, has_receipt }: &LoggedOperation,
     ) -> CheckResult {
         let id = self.store_of(call.key(), place.group);
         let group = matches!(id, StoreId::Group(_)).then_some(place.group);
@@ -275,8 +260,8 @@ impl ReplyMatchesLog {
         let at = store.current_point(place);
         let reply = at.and_then(|at| store.execute(at, by[0], call));
         store.receipts += u64::from(*has_receipt);
-        let (call, released) = (call.clone(), OnceLock::new());
-        let executed = Executed { call, released, event, at, reply, acknowledged: false };
+        let call = call.clone();
+        let executed = Executed { call, event, at, reply, acknowledged: false };
         self.executed.entry(place).or_default().push(executed);
         self.resized(place, id);
         Ok(())
@@ -298,7 +283,7 @@ impl ReplyMatchesLog {
     pub fn completed(
         &mut self,
         client: u32,
-        call: &KvCall,
+        call: &Call,
         ClerkReply { reply, positions }: &ClerkReply,
         applied: impl Fn(LogPosition) -> bool,
     ) -> CheckResult {
@@ -309,7 +294,7 @@ impl ReplyMatchesLog {
                 "client {client} received a reply from {place}, which no server has applied"
             ));
         }
-        if matches!(call, KvCall::Scan { .. }) {
+        if matches!(call, Call::Scan { .. }) {
             return self.check_scan(client, call, reply, positions, &invoked);
         }
         let &[place] = &positions[..] else {
@@ -321,7 +306,7 @@ impl ReplyMatchesLog {
         let key = call.key();
         let id = self.store_of(key, place.group);
         let at = self.read_point(client, id, place, &invoked)?;
-        if let KvCall::Txn(txn) = call {
+        if let Call::Txn(txn) = call {
             let expected = Reply::Txn(self.store(id).reference.transact(at, txn));
             if *reply != expected {
                 let place = self.name(place);
@@ -403,12 +388,12 @@ impl ReplyMatchesLog {
     fn check_scan(
         &mut self,
         client: u32,
-        call: &KvCall,
+        call: &Call,
         reply: &Reply,
         places: &[LogPosition],
         invoked: &Frontier,
     ) -> CheckResult {
-        let (KvCall::Scan { prefix, limit, after }, Reply::Entries { items, more, .. }) =
+        let (Call::Scan { prefix, limit, after }, Reply::Entries { items, more, .. }) =
             (call, reply)
         else {
             return Err(wrong_kind(client, call));
@@ -459,7 +444,7 @@ impl ReplyMatchesLog {
     fn check_write(
         &mut self,
         client: u32,
-        call: &KvCall,
+        call: &Call,
         reply: &Reply,
         place: LogPosition,
         invoked: &Frontier,
@@ -501,7 +486,7 @@ fn size(stores: &BTreeMap<StoreId, Store>, limits: StoreLimits, shard: u32) -> u
     stores.get(&StoreId::Shard(shard)).map_or(0, |store| store.bytes(limits))
 }
 
-fn wrong_kind(client: u32, call: &KvCall) -> String {
+fn wrong_kind(client: u32, call: &Call) -> String {
     format!("client {client} received a reply of the wrong kind to {call:?}")
 }
 

@@ -3,12 +3,12 @@
 use super::*;
 use bytes::Bytes;
 
-fn append(value: &'static str) -> KvCall {
-    KvCall::Append { key: "k".into(), value: value.into() }
+fn append(value: &'static str) -> Call {
+    Call::Append { key: "k".into(), value: value.into() }
 }
 
-fn get(key: &'static str) -> KvCall {
-    KvCall::Get { key: key.into() }
+fn get(key: &'static str) -> Call {
+    Call::Get { key: key.into() }
 }
 
 fn value(value: &'static str, version: u64) -> Reply {
@@ -75,14 +75,14 @@ impl CheckedService {
         );
     }
 
-    fn execute_in(&mut self, group: u32, index: u64, seq: u64, call: KvCall) -> CheckResult {
+    fn execute_in(&mut self, group: u32, index: u64, seq: u64, call: Call) -> CheckResult {
         self.applied.insert(group, Index(index));
-        let operation = LoggedCall { id: [1, seq], call, has_receipt: false };
+        let operation = LoggedOperation { id: [1, seq], call, has_receipt: false };
         self.check.operation_executed(At::default(), place(group, index), &operation)
     }
 
     /// Group 1 applies an entry. `None`: the entry contains no operation.
-    fn execute(&mut self, index: u64, seq: u64, call: Option<KvCall>) -> CheckResult {
+    fn execute(&mut self, index: u64, seq: u64, call: Option<Call>) -> CheckResult {
         self.applied.insert(1, Index(index));
         call.map_or(Ok(()), |call| self.execute_in(1, index, seq, call))
     }
@@ -94,7 +94,7 @@ impl CheckedService {
     fn complete_from(
         &mut self,
         client: u32,
-        call: &KvCall,
+        call: &Call,
         reply: Reply,
         positions: Vec<LogPosition>,
     ) -> CheckResult {
@@ -106,14 +106,14 @@ impl CheckedService {
         self.check.completed(client, call, &reply, has)
     }
 
-    fn complete(&mut self, client: u32, call: &KvCall, reply: Reply, index: u64) -> CheckResult {
+    fn complete(&mut self, client: u32, call: &Call, reply: Reply, index: u64) -> CheckResult {
         self.complete_from(client, call, reply, vec![place(1, index)])
     }
 
     fn complete_in(
         &mut self,
         client: u32,
-        call: &KvCall,
+        call: &Call,
         reply: Reply,
         group: u32,
         index: u64,
@@ -191,11 +191,11 @@ fn a_read_returns_the_state_after_the_entry_that_it_names() {
     let mut service = CheckedService::new();
     service.invoke(1);
     service.execute(1, 1, Some(append("a"))).unwrap();
-    service.execute(2, 2, Some(KvCall::Put { key: "l".into(), value: "z".into() })).unwrap();
+    service.execute(2, 2, Some(Call::Put { key: "l".into(), value: "z".into() })).unwrap();
     assert!(service.complete(1, &get("k"), NOTHING, 1).is_err());
     assert!(service.complete(1, &get("k"), value("a", 2), 1).is_err());
     assert!(service.complete(1, &get("k"), WRITTEN, 1).unwrap_err().contains("of the wrong kind"));
-    let scan = KvCall::Scan { prefix: Bytes::new(), limit: 10, after: None };
+    let scan = Call::Scan { prefix: Bytes::new(), limit: 10, after: None };
     let all = [("k", "a"), ("l", "z")];
     assert_eq!(service.complete(1, &scan, entries(&all, false), 2), Ok(()));
     assert_eq!(service.complete(1, &scan, entries(&all[..1], true), 2), Ok(()));
@@ -215,12 +215,12 @@ fn a_read_returns_the_state_after_the_entry_that_it_names() {
 fn the_pages_of_a_scan_contain_the_next_keys() {
     let mut service = CheckedService::new();
     for (nth, key) in (1..).zip(["k", "k1", "k2", "l"]) {
-        let put = KvCall::Put { key: key.into(), value: "x".into() };
+        let put = Call::Put { key: key.into(), value: "x".into() };
         service.execute(nth, nth, Some(put)).unwrap();
     }
     service.invoke(1);
     let mut page = |after: Option<&'static str>, keys: &[&'static str], more| {
-        let call = KvCall::Scan { prefix: "k".into(), limit: 2, after: after.map(Bytes::from) };
+        let call = Call::Scan { prefix: "k".into(), limit: 2, after: after.map(Bytes::from) };
         let items: Vec<_> = keys.iter().map(|key| (*key, "x")).collect();
         service.complete(1, &call, entries(&items, more), 4)
     };
@@ -357,8 +357,8 @@ fn a_scan_reads_every_shard_from_its_owner() {
     (1..=4).for_each(|client| service.invoke(client));
     service.execute_in(2, 9, 1, append("a")).unwrap();
     service.move_shard(0, (2, 10), (3, 4));
-    service.execute_in(2, 11, 2, KvCall::Put { key: "c".into(), value: "z".into() }).unwrap();
-    let scan = KvCall::Scan { prefix: Bytes::new(), limit: 10, after: None };
+    service.execute_in(2, 11, 2, Call::Put { key: "c".into(), value: "z".into() }).unwrap();
+    let scan = Call::Scan { prefix: Bytes::new(), limit: 10, after: None };
     let all = [("c", "z"), ("k", "a")];
     let mut complete = |client, reply, places| service.complete_from(client, &scan, reply, places);
     assert!(complete(1, entries(&all, false), vec![]).unwrap_err().contains("does not name"));
@@ -390,13 +390,13 @@ fn a_scan_reads_every_shard_from_its_owner() {
 
 #[test]
 fn a_read_only_transaction_shows_the_state_after_its_entry() {
-    use kvapi::KeyOp;
+    use kvapi::TxnOp;
     use kvapi::{KeyInfo, OpResult, OpStatus, TxnReply};
     let mut service = CheckedService::new();
     service.invoke(1);
     service.execute(1, 1, Some(append("a"))).unwrap();
     service.execute(2, 2, Some(append("b"))).unwrap();
-    let read = KvCall::Txn(KeyOp::get("k").into());
+    let read = Call::Txn(TxnOp::get("k").into());
     let first =
         KeyInfo { len: 1, flags: 0, version: 1, revision: 1, value_revision: 1, ttl_millis: None };
     let reply = |info| {

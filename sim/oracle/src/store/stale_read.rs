@@ -75,8 +75,8 @@ impl StaleReads {
 mod tests {
     use super::*;
     use crate::store::reference_store::StoreLimits;
-    use sim_model::LoggedCall;
     use sim_model::system::kv::LogPosition;
+    use sim_model::system::kv::LoggedOperation;
 
     fn place(index: u64) -> LogPosition {
         LogPosition { group: 1, index: Index(index) }
@@ -88,7 +88,8 @@ mod tests {
         let mut replies = ReplyMatchesLog::new(1, limits, Box::new(|_| None));
         for (index, value) in [(1, "a"), (2, "b")] {
             let call = Call::Put { key: "k".into(), value: value.into() };
-            let operation = LoggedCall { id: [1, index], call: call.into(), has_receipt: false };
+            let operation =
+                LoggedOperation { id: [1, index], call: call.into(), has_receipt: false };
             assert_eq!(
                 replies.operation_executed(Default::default(), place(index), &operation),
                 Ok(())

@@ -14,7 +14,7 @@ use labrpc::sim::{Digest, EventTime, Observed, Packet, SendOutcome, SimCommand, 
 use labrpc::{Event, settings};
 use labrpc::{NodeId, Time};
 use sim_check::lin;
-use sim_check::{ExecutedCall, check_hinted, check_store};
+use sim_check::lin::{Execution, check_store, check_with_hints};
 use sim_model::RunSpec;
 use sim_model::plan::Plan;
 use sim_model::system::{
@@ -296,11 +296,7 @@ impl RunLedger {
     // --- the history
 
     pub fn take_history(&mut self) -> History {
-        let (history, newer_txns) = std::mem::take(&mut self.history).finish();
-        if let Some(recording) = &mut self.recording {
-            recording.newer_txns = newer_txns;
-        }
-        history
+        std::mem::take(&mut self.history).finish()
     }
 
     /// Decides whether the history is linearizable, unless the plan disables this check. `hints`
@@ -308,15 +304,15 @@ impl RunLedger {
     pub fn check_history(
         &mut self,
         stamp: EventTime,
-        hints: Option<Vec<ExecutedCall>>,
+        hints: Option<Vec<Execution<'_>>>,
     ) -> Option<Violation> {
         if self.plan.disables("linearizability") {
             return None;
         }
-        let history = self.history.view();
+        let history = self.history.history();
         let limits = lin::Limits::default();
         let verdict = self.linearizability.insert(match hints {
-            Some(executions) => check_hinted(history, executions, limits),
+            Some(executions) => check_with_hints(history, executions, limits),
             None => check_store(history, limits),
         });
         let (check, detail, stamp) = match verdict {

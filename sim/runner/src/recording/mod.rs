@@ -11,7 +11,6 @@ pub(super) use text::describe_fault;
 
 use super::reports::{ClientReport, OperatorReport, ServiceReport};
 use bytes::Bytes;
-use history::TxnTable;
 use labrpc::sim::{AnyReport, DiskAct, DropReason, Observed, Packet, SendOutcome, SimCommand};
 use labrpc::{Direction, Event, Index, Kind, NodeId, SourceLine, Time};
 use sim_model::plan::Plan;
@@ -68,8 +67,6 @@ pub struct Recording {
     last_files: [usize; LAST_FILES],
     /// The reasons of waivers, each with what it has covered.
     pub(super) waiver_scopes: Vec<(String, String)>,
-    /// The transactions that the history of the report cannot hold.
-    pub(super) newer_txns: TxnTable,
     /// See [`Record::WithSamples`]. By event number and server.
     pub samples: Vec<(u64, NodeId, StateSample)>,
 }
@@ -177,7 +174,6 @@ impl Recording {
             files,
             last_files,
             waiver_scopes: Vec::new(),
-            newer_txns: TxnTable::default(),
             samples,
         }
     }

@@ -1,8 +1,9 @@
 //! Operations of a key/value service as text, for traces and violations.
 
 use bytes::Bytes;
-use history::{Expect, OpId, Outcome, Reply, quoted, txn_reply_text};
-use history::{HistoryView, KvCall, escaped, transaction_text};
+use history::{
+    Call, Expect, History, OpId, Outcome, Reply, escaped, quoted, txn_reply_text, txn_text,
+};
 use kvapi::ChangePage;
 use sim_check::lin::Counterexample;
 use sim_model::system::controller::ControllerReply;
@@ -35,29 +36,29 @@ impl fmt::Display for Versioned<'_> {
     }
 }
 
-pub fn describe_call(call: &KvCall) -> String {
+pub fn describe_call(call: &Call) -> String {
     match call {
-        KvCall::Get { key } => format!("get {}", Text(key)),
-        KvCall::Put { key, value } => format!("put {} {}", Text(key), Text(value)),
-        KvCall::Append { key, value } => format!("append {} {}", Text(key), Text(value)),
-        KvCall::Delete { key } => format!("delete {}", Text(key)),
-        KvCall::Cas { key, expect: Expect::Version(version), value } => {
+        Call::Get { key } => format!("get {}", Text(key)),
+        Call::Put { key, value } => format!("put {} {}", Text(key), Text(value)),
+        Call::Append { key, value } => format!("append {} {}", Text(key), Text(value)),
+        Call::Delete { key } => format!("delete {}", Text(key)),
+        Call::Cas { key, expect: Expect::Version(version), value } => {
             format!("put {} {} if at v{version}", Text(key), Text(value))
         }
-        KvCall::Cas { key, expect: Expect::Value(Some(held)), value } => {
+        Call::Cas { key, expect: Expect::Value(Some(held)), value } => {
             format!("put {} {} if it is {}", Text(key), Text(value), Text(held))
         }
-        KvCall::Cas { key, expect: Expect::Value(None), value } => {
+        Call::Cas { key, expect: Expect::Value(None), value } => {
             format!("put {} {} if absent", Text(key), Text(value))
         }
-        KvCall::Cas { key, expect: Expect::Present, value } => {
+        Call::Cas { key, expect: Expect::Present, value } => {
             format!("put {} {} if present", Text(key), Text(value))
         }
-        KvCall::Scan { prefix, limit, after } => {
+        Call::Scan { prefix, limit, after } => {
             let after = after.as_ref().map(|key| format!(" after {}", Text(key)));
             format!("scan {}{}, at most {limit} keys", Text(prefix), after.unwrap_or_default())
         }
-        KvCall::Txn(txn) => transaction_text(txn),
+        Call::Txn(txn) => txn_text(txn),
     }
 }
 
@@ -131,7 +132,7 @@ impl fmt::Display for ControllerResult<'_> {
 }
 
 /// The operations that contradict each other.
-pub fn describe_window(history: HistoryView<'_>, window: &Counterexample) -> String {
+pub fn describe_window(history: &History, window: &Counterexample) -> String {
     const MAX_OPERATIONS: usize = 12;
     let describe = |id: &OpId| {
         let op = history.operation(*id);
@@ -145,7 +146,7 @@ pub fn describe_window(history: HistoryView<'_>, window: &Counterexample) -> Str
             "\n    e{}: client {} invokes: {}; {returned}{}",
             op.invoked.nth,
             op.process,
-            describe_call(&op.to_call()),
+            describe_call(&op.call),
             OperationResult(Some(result))
         )
     };

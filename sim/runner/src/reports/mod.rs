@@ -9,7 +9,6 @@ pub(crate) use operators::{OperatorReport, OperatorStep};
 
 use bytes::Bytes;
 use history::Call;
-use history::KvCall;
 use labrpc::sim::Observed;
 use labrpc::{Index, NodeId, Term};
 use sim_model::system::controller::{ControllerReply, ControllerRequest};
@@ -63,7 +62,7 @@ pub(super) enum ServiceReport {
 #[derive(Clone, Debug, Hash)]
 pub(super) enum ClientReport {
     /// An operation on a key/value service begins.
-    Invoked { process: u32, call: KvCall },
+    Invoked { process: u32, call: Call },
     /// An operation on a key/value service ends.
     Returned {
         process: u32,

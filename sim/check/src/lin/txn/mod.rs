@@ -16,8 +16,7 @@ mod tests;
 use super::{Counterexample, Partition, PartitionOp, Partitions, Timed};
 use crate::SearchWatch;
 use bytes::Bytes;
-use history::{History, OpId};
-use history::{HistoryView, cleared_store};
+use history::{History, OpId, cleared_store};
 use model::{KeyStep, TxnSteps};
 use search::{DeadEnd, TxnSearchResult};
 use std::collections::BTreeSet;
@@ -34,7 +33,7 @@ pub(super) enum ComponentVerdict {
 
 /// The keys of a component, and the operations on them.
 pub(super) struct KeyComponent<'h> {
-    view: HistoryView<'h>,
+    history: &'h History,
     /// Sorted.
     keys: Vec<&'h [u8]>,
     /// The operations in the order of a [`Partition`], each with the position of its first key.
@@ -58,21 +57,21 @@ impl<'h> KeyComponent<'h> {
         }
         // The partition of each key has the transactions that clear its store.
         let mut clears = BTreeSet::new();
-        let view = partitions.view;
+        let history = partitions.history;
         let is_clear =
-            |id| view.operation(id).txn().is_some_and(|txn| cleared_store(&txn).is_some());
+            |id| history.operation(id).call.txn().is_some_and(|txn| cleared_store(txn).is_some());
         accesses.retain(|(_, op)| !is_clear(op.id) || clears.insert(op.id));
         accesses.sort_by_key(|(_, op)| (op.returned == super::NEVER, op.invoked));
-        KeyComponent { view, keys, accesses }
+        KeyComponent { history, keys, accesses }
     }
 
     /// Searches for a linearization, with at most about `memory` bytes.
     pub fn check(&self, memory: usize, watch: &SearchWatch) -> ComponentVerdict {
-        let (mut model, ops) = translate::translate(self.view, &self.keys, &self.accesses);
+        let (mut model, ops) = translate::translate(self.history, &self.keys, &self.accesses);
         match search::search(&mut model, &ops, memory, watch) {
             TxnSearchResult::Linearizable => ComponentVerdict::Ok,
             TxnSearchResult::NotLinearizable(end) => {
-                ComponentVerdict::Violated(self.explain(self.view.history, &ops, &end))
+                ComponentVerdict::Violated(self.explain(self.history, &ops, &end))
             }
             TxnSearchResult::LimitReached => ComponentVerdict::LimitReached,
         }

@@ -4,32 +4,32 @@ use super::model::{KeyStep, KeyTest, Sighting, StepEffect, TxnModel, TxnSteps};
 use super::values::{ValueId, ValueTable};
 use crate::lin::{KeyAccess, PartitionOp, Timed};
 use bytes::Bytes;
-use history::{Call, Expect, Reply, ReportedKey, Value};
-use history::{ClearedStore, HistoryView, cleared_store};
-use kvapi::{Action, KeyOp, Transaction};
-use kvapi::{KeyGuard, OpResult, OpStatus, Precondition, Requirement, Ttl, TxnReply};
+use history::{Call, ClearedStore, Expect, History, Reply, ReportedKey, Value, cleared_store};
+use kvapi::{
+    KeyGuard, OpKind, OpResult, OpStatus, Precondition, Requirement, Ttl, Txn, TxnOp, TxnReply,
+};
 use std::collections::BTreeSet;
 
 /// The model and the operations, in the same order. `keys` is sorted. Each access has the position
 /// of its key, or of the first key of its transaction.
 pub fn translate(
-    history: HistoryView<'_>,
+    history: &History,
     keys: &[&[u8]],
     accesses: &[(usize, PartitionOp<'_>)],
 ) -> (TxnModel, Vec<Timed<TxnSteps>>) {
     let mut observed = BTreeSet::new();
     accesses.iter().for_each(|(_, op)| collect_observed(op.access, &mut observed));
-    let txns = Vec::from_iter(accesses.iter().map(|(_, op)| history.operation(op.id).txn()));
+    let txns = Vec::from_iter(accesses.iter().map(|(_, op)| history.operation(op.id).call.txn()));
     let all_ops = || txns.iter().flatten().flat_map(|txn| &txn.ops);
     for op in all_ops() {
-        if let Action::Require { test, .. } = &op.action
+        if let OpKind::Require { test, .. } = &op.kind
             && let Requirement::Equal(value) | Requirement::Unequal(value) = test
         {
             observed.insert(value.clone());
         }
     }
-    let has = |is_wanted: fn(&KeyOp) -> bool| all_ops().any(is_wanted);
-    let has_prepends = has(|op| matches!(op.action, Action::Prepend(_)));
+    let has = |is_wanted: fn(&TxnOp) -> bool| all_ops().any(is_wanted);
+    let has_prepends = has(|op| matches!(op.kind, OpKind::Prepend(_)));
     let mut translator = Translator { keys, values: ValueTable::new(observed, has_prepends) };
     translator.values.has_rewrites = has(is_rewrite);
     let mut counts_versions = vec![false; keys.len()];
@@ -53,9 +53,9 @@ pub fn translate(
 }
 
 /// Whether the model needs the bytes of any old value to compute the new one.
-fn is_rewrite(op: &KeyOp) -> bool {
-    use Action::*;
-    match op.action {
+fn is_rewrite(op: &TxnOp) -> bool {
+    use OpKind::*;
+    match op.kind {
         SetRange { .. } | AddDecimal(_) => true,
         Read | Set { .. } | Append(_) | Prepend(_) | Delete | Touch(_) => false,
         Incr(_) | IncrUnsigned(_) | DecrUnsigned(_) => false,
@@ -126,11 +126,11 @@ impl Translator<'_> {
         };
         let action = match call {
             Call::Put { value, .. } | Call::Cas { value, .. } => {
-                Action::Set { value: value.clone(), flags: 0, ttl: Ttl::Never }
+                OpKind::Set { value: value.clone(), flags: 0, ttl: Ttl::Never }
             }
-            Call::Append { value, .. } => Action::Append(value.clone()),
-            Call::Delete { .. } => Action::Delete,
-            Call::Get { .. } | Call::Scan { .. } | Call::Txn(_) => Action::Read,
+            Call::Append { value, .. } => OpKind::Append(value.clone()),
+            Call::Delete { .. } => OpKind::Delete,
+            Call::Get { .. } | Call::Scan { .. } | Call::Txn(_) => OpKind::Read,
         };
         let test = match call {
             Call::Cas { expect, .. } => match expect {
@@ -152,7 +152,7 @@ impl Translator<'_> {
         Some(Sighting { value, version: (version != 0).then_some(version), ..present() })
     }
 
-    fn txn(&mut self, txn: &Transaction, reply: Option<&TxnReply>) -> Option<TxnSteps> {
+    fn txn(&mut self, txn: &Txn, reply: Option<&TxnReply>) -> Option<TxnSteps> {
         let results = match reply {
             None => None,
             Some(TxnReply::Committed(results)) if results.len() == txn.ops.len() => Some(results),
@@ -180,7 +180,7 @@ impl Translator<'_> {
     fn clear(
         &mut self,
         clear: ClearedStore,
-        op: &KeyOp,
+        op: &TxnOp,
         result: Option<&OpResult>,
     ) -> Option<TxnSteps> {
         let seen = result.map_or(Some(Sighting::default()), |result| self.seen(op, result))?;
@@ -209,8 +209,8 @@ impl Translator<'_> {
 
     fn op(
         &mut self,
-        op: &KeyOp,
-        previous: Option<&KeyOp>,
+        op: &TxnOp,
+        previous: Option<&TxnOp>,
         result: Option<&OpResult>,
     ) -> Option<KeyStep> {
         let test = match op.condition {
@@ -227,15 +227,15 @@ impl Translator<'_> {
         {
             seen.version = seen.version.or(Some(version));
         }
-        let (test, dependents) = match (&op.action, previous) {
-            (Action::Require { test, next }, _) => (self.requirement(test.clone()), *next),
-            (Action::CopyPrevious, None) | (Action::Clear { .. }, _) => (KeyTest::Never, 0),
+        let (test, dependents) = match (&op.kind, previous) {
+            (OpKind::Require { test, next }, _) => (self.requirement(test.clone()), *next),
+            (OpKind::CopyPrevious, None) | (OpKind::Clear { .. }, _) => (KeyTest::Never, 0),
             _ => (test, 0),
         };
         Some(KeyStep {
             test,
             dependents,
-            effect: self.effect(&op.action, previous, result.is_some()),
+            effect: self.effect(&op.kind, previous, result.is_some()),
             returns_value: op.returns_value,
             status: result.map(|result| result.status),
             ..read(self.position(&op.key), seen)
@@ -253,7 +253,7 @@ impl Translator<'_> {
         }
     }
 
-    fn seen(&mut self, op: &KeyOp, result: &OpResult) -> Option<Sighting> {
+    fn seen(&mut self, op: &TxnOp, result: &OpResult) -> Option<Sighting> {
         let seen = match ReportedKey::of(result.before) {
             ReportedKey::Nothing => Sighting::default(),
             ReportedKey::Absent => ABSENT,
@@ -282,8 +282,8 @@ impl Translator<'_> {
 
     fn effect(
         &mut self,
-        action: &Action,
-        previous: Option<&KeyOp>,
+        action: &OpKind,
+        previous: Option<&TxnOp>,
         has_returned: bool,
     ) -> StepEffect {
         // To hide a part is slow, and pays off only if it makes optional operations equal.
@@ -293,26 +293,26 @@ impl Translator<'_> {
         };
         match *action {
             // `Translator::clear` takes a `Clear` that is all of its transaction.
-            Action::Read | Action::Require { .. } | Action::Clear { .. } => StepEffect::Read,
-            Action::Append(ref bytes) => StepEffect::Append(part(bytes)),
-            Action::Prepend(ref bytes) => StepEffect::Prepend(part(bytes)),
-            Action::Delete | Action::Set { ttl: Ttl::Millis(0), .. } => {
+            OpKind::Read | OpKind::Require { .. } | OpKind::Clear { .. } => StepEffect::Read,
+            OpKind::Append(ref bytes) => StepEffect::Append(part(bytes)),
+            OpKind::Prepend(ref bytes) => StepEffect::Prepend(part(bytes)),
+            OpKind::Delete | OpKind::Set { ttl: Ttl::Millis(0), .. } => {
                 StepEffect::Touch(Ttl::Millis(0))
             }
-            Action::Set { ref value, flags, ttl } => {
+            OpKind::Set { ref value, flags, ttl } => {
                 StepEffect::Set { value: self.values.whole(value.clone()), flags, ttl }
             }
-            Action::Touch(ttl) => StepEffect::Touch(ttl),
-            Action::Incr(by) => StepEffect::Incr(by),
-            Action::IncrUnsigned(by) => StepEffect::IncrUnsigned(i128::from(by)),
-            Action::DecrUnsigned(by) => StepEffect::IncrUnsigned(-i128::from(by)),
-            Action::SetRange { offset, ref bytes } => {
+            OpKind::Touch(ttl) => StepEffect::Touch(ttl),
+            OpKind::Incr(by) => StepEffect::Incr(by),
+            OpKind::IncrUnsigned(by) => StepEffect::IncrUnsigned(i128::from(by)),
+            OpKind::DecrUnsigned(by) => StepEffect::IncrUnsigned(-i128::from(by)),
+            OpKind::SetRange { offset, ref bytes } => {
                 StepEffect::SetRange(offset as usize, self.values.exact(bytes.clone()))
             }
-            Action::AddDecimal(ref amount) => {
+            OpKind::AddDecimal(ref amount) => {
                 StepEffect::AddDecimal(self.values.exact(amount.clone()))
             }
-            Action::CopyPrevious => {
+            OpKind::CopyPrevious => {
                 previous.map_or(StepEffect::Read, |it| StepEffect::Copy(self.position(&it.key)))
             }
         }

@@ -8,7 +8,7 @@ mod writes;
 
 use copies::{Copies, Freshness};
 use handovers::Handovers;
-use history::KvCall;
+use history::Call;
 use labrpc::sim::NodeSet;
 use labrpc::{Event, Index, NodeId, Time};
 use sim_model::plan::Plan;
@@ -75,7 +75,7 @@ impl ClusterOracle {
     }
 
     /// A client begins an operation.
-    pub fn invoked(&mut self, now: Time, process: u32, call: &KvCall) {
+    pub fn invoked(&mut self, now: Time, process: u32, call: &Call) {
         self.writes.invoked(now, process, call);
     }
 

@@ -2,7 +2,7 @@
 //! deletes.
 
 use bytes::Bytes;
-use history::{ClearedStore, KvCall, cleared_store, escaped};
+use history::{Call, ClearedStore, cleared_store, escaped};
 use labrpc::Time;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,16 +26,16 @@ pub(super) struct ClientWrites {
 }
 
 impl ClientWrites {
-    pub(super) fn invoked(&mut self, now: Time, process: u32, call: &KvCall) {
+    pub(super) fn invoked(&mut self, now: Time, process: u32, call: &Call) {
         self.open.remove(&process);
         let (key, value) = match call {
-            KvCall::Put { key, value } => (key, Some(value.clone())),
-            KvCall::Delete { key } => (key, None),
-            KvCall::Get { .. } | KvCall::Scan { .. } => return,
-            KvCall::Append { key, .. } | KvCall::Cas { key, .. } => {
+            Call::Put { key, value } => (key, Some(value.clone())),
+            Call::Delete { key } => (key, None),
+            Call::Get { .. } | Call::Scan { .. } => return,
+            Call::Append { key, .. } | Call::Cas { key, .. } => {
                 return self.unjudged.extend([key.clone()]);
             }
-            KvCall::Txn(txn) => {
+            Call::Txn(txn) => {
                 self.cleared.extend(cleared_store(txn));
                 return self.unjudged.extend(txn.ops.iter().map(|op| op.key.clone()));
             }

@@ -3,8 +3,7 @@
 use crate::monitor::{ProtocolMonitor, ProtocolSummary, RunLedger};
 use crate::recording::{Insight, StateSample};
 use crate::reports::{OperatorReport, OperatorStep};
-use history::KvCall;
-use history::Reply;
+use history::{Call, Reply};
 use labrpc::settings;
 use labrpc::sim::{EventTime, Observed, Packet, SimCommand, View};
 use labrpc::{Direction, Event, NodeId};
@@ -167,14 +166,14 @@ impl RingMonitor {
                 return;
             }
             RingClientStep::Get { key, .. } => {
-                return self.ledger.history.invoked(stamp, client, &KvCall::Get { key });
+                return self.ledger.history.invoked(stamp, client, &Call::Get { key });
             }
             RingClientStep::Write { key, value: Some(value), .. } => {
-                return self.ledger.history.invoked(stamp, client, &KvCall::Put { key, value });
+                return self.ledger.history.invoked(stamp, client, &Call::Put { key, value });
             }
             // The reply to a delete must say whether the key existed, so its outcome stays unknown.
             RingClientStep::Write { key, value: None, .. } => {
-                self.ledger.history.invoked(stamp, client, &KvCall::Delete { key });
+                self.ledger.history.invoked(stamp, client, &Call::Delete { key });
                 Err(CallError::Unknown)
             }
             RingClientStep::Got(Some(mut values)) => {

@@ -4,7 +4,7 @@ use super::store::PlainStore;
 use crate::lin::tests::random::Dice;
 use bytes::Bytes;
 use history::{At, Call, Expect, History, Key, OpId, Outcome, Reply, ReportedKey};
-use kvapi::{ExtendedOp, KeyGuard, OpKind, Precondition, Requirement, Ttl, Txn, TxnOp, TxnReply};
+use kvapi::{KeyGuard, OpKind, Precondition, Requirement, Ttl, Txn, TxnOp, TxnReply};
 
 /// The parameters of a random history.
 #[derive(Clone, Copy, Debug)]
@@ -122,12 +122,17 @@ fn op(dice: &mut Dice, mix: ClientMix, earlier: &PlainStore, nth: u64) -> TxnOp 
                 Requirement::EXPIRES,
                 Requirement::NEVER_EXPIRES,
             ];
-            return dice.pick(&tests).clone().of(key, 1 + dice.below(2) as u32);
+            return TxnOp::require(key, dice.pick(&tests).clone(), 1 + dice.below(2) as u32);
         }
-        b'w' => return ExtendedOp::SetRange { offset: dice.below(5) as u32, bytes: value }.on(key),
-        b'f' => return ExtendedOp::AddDecimal("0.5".into()).on(key),
-        b'y' => return ExtendedOp::CopyPrevious.on(key),
-        b'x' => return ExtendedOp::Clear { shards: 1, listed: 0 }.on(key),
+        b'w' => {
+            return TxnOp::new(
+                key,
+                OpKind::SetRange { offset: dice.below(5) as u32, bytes: value },
+            );
+        }
+        b'f' => return TxnOp::new(key, OpKind::AddDecimal("0.5".into())),
+        b'y' => return TxnOp::new(key, OpKind::CopyPrevious),
+        b'x' => return TxnOp::new(key, OpKind::Clear { shards: 1, listed: 0 }),
         b's' => OpKind::set(value),
         b't' => OpKind::Set { value, flags: dice.below(3) as u32, ttl },
         b'n' => OpKind::set(dice.below(100).to_string()),

@@ -10,10 +10,8 @@ use super::model::{ModelKey, TxnModel, TxnSteps};
 use super::translate::translate;
 use crate::lin::tests::random::Dice;
 use crate::lin::{Kv, Limits, NEVER, Partitions, Timed, Verdict, check};
-use crate::{check_levels_of_view, check_store};
 use clients::ClientMix;
-use history::{Call, History, OpId, Outcome, Reply, describe};
-use history::{HistoryView, TxnTable};
+use history::{Call, History, Outcome, Reply, describe};
 use kvapi::TxnReply;
 
 const KINDS: [&str; 7] = ["gi", "gic", "gsad", "gtao", "gicnd", "ggstapdoicn", "tdo"];
@@ -34,7 +32,7 @@ fn has_order_by_brute_force(history: &History) -> bool {
 }
 
 fn has_order(all: &KeyComponent<'_>) -> bool {
-    let (mut model, ops) = translate(all.view, &all.keys, &all.accesses);
+    let (mut model, ops) = translate(all.history, &all.keys, &all.accesses);
     model.counts_versions.fill(true);
     let keys = vec![ModelKey::default(); all.keys.len()];
     can_finish(&mut model, &keys, &ops.iter().collect::<Vec<_>>())
@@ -97,25 +95,9 @@ fn compare_with_brute_force(kinds: &[&'static str]) {
         let is_violated = matches!(verdict, Verdict::Violated(_));
         let expected = !has_order_by_brute_force(&history);
         assert_eq!(is_violated, expected, "changed seed {seed}: {verdict}\n{}", lines(&history));
-        assert_same_with_a_table(&history, &verdict);
         violated += u64::from(is_violated);
     }
     assert!(violated > cases / 10, "only {violated} of {cases} changes broke a history");
-}
-
-/// The runner and `check-history` keep the transactions beside the history.
-fn assert_same_with_a_table(history: &History, verdict: &Verdict) {
-    let (mut rest, mut table) = (history.clone(), TxnTable::default());
-    for (nth, operation) in rest.operations.iter_mut().enumerate() {
-        operation.call = table.add(OpId(nth), operation.call.clone().into());
-    }
-    let (view, limits) = (HistoryView { history: &rest, txns: Some(&table) }, Limits::default());
-    assert_eq!(format!("{:?}", check_store(view, limits)), format!("{verdict:?}"));
-    let levels = check_levels_of_view(view, verdict, limits, &Default::default());
-    assert_eq!(levels, check_levels_of_view(history.into(), verdict, limits, &Default::default()));
-    assert_eq!(view.to_lines(), history.to_lines());
-    table.move_into(&mut rest);
-    assert_eq!(rest, *history);
 }
 
 /// A history of 1,000 operations, about 50 of them with an unknown outcome.

@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 use history::{Call, Expect, Key, Reply};
-use kvapi::{Action, KeyOp};
 use kvapi::{
     KeyInfo, OpKind, OpResult, OpStatus, Precondition, Requirement, Ttl, Txn, TxnOp, TxnReply,
     decimal_sum,
@@ -69,9 +68,9 @@ impl PlainStore {
         let (mut results, mut skipped) = (Vec::new(), 0..0);
         for (nth, op) in txn.ops.iter().enumerate() {
             let mut result = self.run(&TxnOp { kind: OpKind::Read, ..op.clone() });
-            result.status = match KeyOp::from(op.clone()).action {
+            result.status = match TxnOp::from(op.clone()).kind {
                 _ if skipped.contains(&nth) => OpStatus::ConditionFailed,
-                Action::Require { test, next } if !self.meets(&op.key, &test) => {
+                OpKind::Require { test, next } if !self.meets(&op.key, &test) => {
                     skipped = nth..nth + 1 + next as usize;
                     OpStatus::ConditionFailed
                 }
@@ -96,26 +95,26 @@ impl PlainStore {
         }
     }
 
-    fn extend(&mut self, op: Action, key: &Key, earlier: &[TxnOp]) -> OpStatus {
+    fn extend(&mut self, op: OpKind, key: &Key, earlier: &[TxnOp]) -> OpStatus {
         let old = self.keys.get(key).map(|(value, _)| value.to_vec());
         match op {
-            Action::SetRange { offset, bytes } => {
+            OpKind::SetRange { offset, bytes } => {
                 let mut start = old.unwrap_or_default();
                 let end = start.split_off(start.len().min(offset as usize + bytes.len()));
                 start.resize(offset as usize, 0);
                 self.write(key, [start, bytes.to_vec(), end].concat().into());
             }
-            Action::AddDecimal(by) => match decimal_sum(old.as_deref().unwrap_or(b"0"), &by) {
+            OpKind::AddDecimal(by) => match decimal_sum(old.as_deref().unwrap_or(b"0"), &by) {
                 Ok(sum) => _ = self.write(key, sum.into()),
                 Err(status) => return status,
             },
-            Action::CopyPrevious => {
+            OpKind::CopyPrevious => {
                 let source = earlier.last().and_then(|op| self.keys.get(&op.key));
                 let Some((value, from)) = source.cloned() else { return OpStatus::ConditionFailed };
                 let to = self.write(key, value);
                 (to.flags, to.ttl_millis) = (from.flags, from.ttl_millis);
             }
-            Action::Clear { .. } => self.keys.clear(),
+            OpKind::Clear { .. } => self.keys.clear(),
             _ => {}
         }
         OpStatus::Done

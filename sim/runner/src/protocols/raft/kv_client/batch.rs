@@ -6,18 +6,18 @@
 use super::{CallResult, Worker, error};
 use crate::reports::ClientReport;
 use crate::reports::display::describe_call;
-use history::KvCall;
+use history::Call;
 use sim_model::system::kv::CallError;
 
 impl Worker {
     /// Returns the results of the first transactions. The store has left out the others.
-    pub(super) async fn call_batch(&mut self, calls: Vec<KvCall>) -> Vec<CallResult> {
+    pub(super) async fn call_batch(&mut self, calls: Vec<Call>) -> Vec<CallResult> {
         let (first, clients) = (self.process, self.client.shared.plan.clients.len());
         let processes = || (first..).step_by(clients);
-        let has_entry = !calls.iter().all(KvCall::is_read);
+        let has_entry = !calls.iter().all(Call::is_read);
         let mut txns = Vec::new();
         for (nth, (call, process)) in calls.iter().zip(processes()).enumerate() {
-            let KvCall::Txn(txn) = call else { unreachable!("a batch has only transactions") };
+            let Call::Txn(txn) = call else { unreachable!("a batch has only transactions") };
             txns.push(txn.clone());
             self.client.lab.report(&ClientReport::Invoked { process, call: call.clone() });
             if has_entry {

@@ -4,8 +4,7 @@
 //! This is the side of the client. It shares no code with the package `protocols`.
 
 use history::{MAX_TTL_MILLIS, written_bytes};
-use kvapi::{Action, KeyOp, Transaction};
-use kvapi::{OpResult, OpStatus, Precondition, Ttl};
+use kvapi::{OpKind, OpResult, OpStatus, Precondition, Ttl, Txn, TxnOp};
 use sim_model::plan::ClientProtocol;
 
 /// memcached takes a longer time to live for a Unix time: 30 days.
@@ -14,7 +13,7 @@ const MAX_MEMCACHED_SECONDS: u64 = 30 * 86_400;
 const MAX_MEMCACHED_KEY: usize = 250;
 
 /// The bytes that request exactly this transaction; `None` if the protocol cannot express it.
-pub(super) fn request(protocol: ClientProtocol, txn: &Transaction) -> Option<Vec<u8>> {
+pub(super) fn request(protocol: ClientProtocol, txn: &Txn) -> Option<Vec<u8>> {
     match (protocol, &txn.ops[..]) {
         _ if !txn.guards.is_empty() => None,
         (ClientProtocol::Redis, ops) => {
@@ -27,7 +26,7 @@ pub(super) fn request(protocol: ClientProtocol, txn: &Transaction) -> Option<Vec
 }
 
 /// The bytes that answer a [`request`], if its operations have these results.
-pub(super) fn reply(protocol: ClientProtocol, txn: &Transaction, results: &[OpResult]) -> Vec<u8> {
+pub(super) fn reply(protocol: ClientProtocol, txn: &Txn, results: &[OpResult]) -> Vec<u8> {
     let answer = match protocol {
         ClientProtocol::Redis => redis_reply,
         ClientProtocol::Memcached => memcached_reply,
@@ -76,20 +75,20 @@ pub(super) fn array(words: &[&[u8]]) -> Vec<u8> {
 }
 
 pub(super) fn redis_command(
-    KeyOp { key, condition, action, returns_value }: &KeyOp,
+    TxnOp { key, condition, kind, returns_value }: &TxnOp,
 ) -> Option<Vec<u8>> {
     let with = |name: &[u8], argument: &[u8]| array(&[name, key, argument]);
-    Some(match (action, condition, returns_value) {
+    Some(match (kind, condition, returns_value) {
         // A connection shortens such a time, so it would submit another transaction.
-        (Action::Set { ttl: Ttl::Millis(millis), .. } | Action::Touch(Ttl::Millis(millis)), ..)
+        (OpKind::Set { ttl: Ttl::Millis(millis), .. } | OpKind::Touch(Ttl::Millis(millis)), ..)
             if *millis > MAX_TTL_MILLIS =>
         {
             return None;
         }
-        (Action::Set { value, flags: 0, ttl: Ttl::Never }, Precondition::Always, true) => {
+        (OpKind::Set { value, flags: 0, ttl: Ttl::Never }, Precondition::Always, true) => {
             with(b"GETSET", value)
         }
-        (Action::Set { value, flags: 0, ttl }, ..) => {
+        (OpKind::Set { value, flags: 0, ttl }, ..) => {
             let condition = match condition {
                 Precondition::Always => "",
                 Precondition::Absent => "NX",
@@ -108,38 +107,38 @@ pub(super) fn redis_command(
             array(&words)
         }
         _ if *condition != Precondition::Always => return None,
-        (Action::Read, _, true) => array(&[b"GET", key]),
-        (Action::Read, _, false) => array(&[b"PTTL", key]),
-        (Action::Delete, _, true) => array(&[b"GETDEL", key]),
-        (Action::Delete, _, false) => array(&[b"DEL", key]),
-        (Action::Append(value), _, false) => with(b"APPEND", value),
-        (Action::Incr(by), _, false) => with(b"INCRBY", by.to_string().as_bytes()),
-        (Action::Touch(Ttl::Never), _, false) => array(&[b"PERSIST", key]),
-        (Action::Touch(Ttl::Millis(millis @ 1..)), _, false) => {
+        (OpKind::Read, _, true) => array(&[b"GET", key]),
+        (OpKind::Read, _, false) => array(&[b"PTTL", key]),
+        (OpKind::Delete, _, true) => array(&[b"GETDEL", key]),
+        (OpKind::Delete, _, false) => array(&[b"DEL", key]),
+        (OpKind::Append(value), _, false) => with(b"APPEND", value),
+        (OpKind::Incr(by), _, false) => with(b"INCRBY", by.to_string().as_bytes()),
+        (OpKind::Touch(Ttl::Never), _, false) => array(&[b"PERSIST", key]),
+        (OpKind::Touch(Ttl::Millis(millis @ 1..)), _, false) => {
             with(b"PEXPIRE", millis.to_string().as_bytes())
         }
         _ => return None,
     })
 }
 
-pub(super) fn redis_reply(op: &KeyOp, OpResult { status, before, value }: &OpResult) -> Vec<u8> {
+pub(super) fn redis_reply(op: &TxnOp, OpResult { status, before, value }: &OpResult) -> Vec<u8> {
     let ttl = before.map(|info| info.ttl_millis);
-    let number: i128 = match (&op.action, status) {
+    let number: i128 = match (&op.kind, status) {
         _ if op.returns_value => return value.as_deref().map_or_else(|| line("$-1"), bulk),
         (_, OpStatus::ConditionFailed) => return line("$-1"),
         (_, OpStatus::NotANumber) => return line("-ERR value is not an integer or out of range"),
         (_, OpStatus::Overflow) => return line("-ERR increment or decrement would overflow"),
         (_, OpStatus::Counted(counter)) => *counter,
-        (Action::Set { .. }, _) => return line("+OK"),
-        (Action::Read, _) => ttl.map_or(-2, |ttl| ttl.map_or(-1, i128::from)),
-        (Action::Append(more), _) => (before.map_or(0, |info| info.len) + more.len() as u64).into(),
-        (Action::Touch(Ttl::Never), _) => ttl.flatten().is_some().into(),
+        (OpKind::Set { .. }, _) => return line("+OK"),
+        (OpKind::Read, _) => ttl.map_or(-2, |ttl| ttl.map_or(-1, i128::from)),
+        (OpKind::Append(more), _) => (before.map_or(0, |info| info.len) + more.len() as u64).into(),
+        (OpKind::Touch(Ttl::Never), _) => ttl.flatten().is_some().into(),
         _ => before.is_some().into(),
     };
     line(format!(":{number}"))
 }
 
-fn memcached_command(KeyOp { key, condition, action, returns_value }: &KeyOp) -> Option<Vec<u8>> {
+fn memcached_command(TxnOp { key, condition, kind, returns_value }: &TxnOp) -> Option<Vec<u8>> {
     if !(1..=MAX_MEMCACHED_KEY).contains(&key.len()) || key.iter().any(|byte| *byte <= b' ') {
         return None;
     }
@@ -156,13 +155,13 @@ fn memcached_command(KeyOp { key, condition, action, returns_value }: &KeyOp) ->
     let store = |name, flags: u32, seconds: i64, value: &[u8], unique: &str| {
         [around(name, &format!(" {flags} {seconds} {}{unique}", value.len())), line(value)].concat()
     };
-    Some(match (action, condition, returns_value) {
-        (Action::Read, Precondition::Always, true) => around("gets", ""),
-        (Action::Touch(ttl), Precondition::Always, true) => {
+    Some(match (kind, condition, returns_value) {
+        (OpKind::Read, Precondition::Always, true) => around("gets", ""),
+        (OpKind::Touch(ttl), Precondition::Always, true) => {
             around(&format!("gats {}", seconds(ttl)?), "")
         }
         (.., true) => return None,
-        (Action::Set { value, flags, ttl }, ..) => {
+        (OpKind::Set { value, flags, ttl }, ..) => {
             let (name, unique) = match condition {
                 Precondition::Always => ("set", String::new()),
                 Precondition::Absent => ("add", String::new()),
@@ -172,19 +171,19 @@ fn memcached_command(KeyOp { key, condition, action, returns_value }: &KeyOp) ->
             };
             store(name, *flags, seconds(ttl)?, value, &unique)
         }
-        (Action::Append(value), Precondition::Present, _) => store("append", 0, 0, value, ""),
-        (Action::Prepend(value), Precondition::Present, _) => store("prepend", 0, 0, value, ""),
-        (Action::IncrUnsigned(by), Precondition::Present, _) => around("incr", &format!(" {by}")),
-        (Action::DecrUnsigned(by), Precondition::Present, _) => around("decr", &format!(" {by}")),
-        (Action::Delete, Precondition::Always, _) => around("delete", ""),
-        (Action::Touch(ttl), Precondition::Always, _) => {
+        (OpKind::Append(value), Precondition::Present, _) => store("append", 0, 0, value, ""),
+        (OpKind::Prepend(value), Precondition::Present, _) => store("prepend", 0, 0, value, ""),
+        (OpKind::IncrUnsigned(by), Precondition::Present, _) => around("incr", &format!(" {by}")),
+        (OpKind::DecrUnsigned(by), Precondition::Present, _) => around("decr", &format!(" {by}")),
+        (OpKind::Delete, Precondition::Always, _) => around("delete", ""),
+        (OpKind::Touch(ttl), Precondition::Always, _) => {
             around("touch", &format!(" {}", seconds(ttl)?))
         }
         _ => return None,
     })
 }
 
-fn memcached_reply(op: &KeyOp, OpResult { status, before, value }: &OpResult) -> Vec<u8> {
+fn memcached_reply(op: &TxnOp, OpResult { status, before, value }: &OpResult) -> Vec<u8> {
     if let (Some(info), Some(value)) = (before, value) {
         let numbers = format!(" {} {} {}", info.flags, value.len(), info.value_revision);
         let first = [b"VALUE ", &op.key[..], numbers.as_bytes()].concat();
@@ -192,15 +191,15 @@ fn memcached_reply(op: &KeyOp, OpResult { status, before, value }: &OpResult) ->
     }
     let stores = written_bytes(op).is_some();
     let is_cas = matches!(op.condition, Precondition::ValueRevision(_));
-    line(match (&op.action, status) {
+    line(match (&op.kind, status) {
         _ if op.returns_value => "END",
         (_, OpStatus::Counted(counter)) => return line(counter.to_string()),
         (_, OpStatus::NotANumber) => "CLIENT_ERROR cannot increment or decrement non-numeric value",
         (_, OpStatus::Done) if stores => "STORED",
         _ if stores && !is_cas => "NOT_STORED",
         _ if before.is_none() => "NOT_FOUND",
-        (Action::Delete, _) => "DELETED",
-        (Action::Touch(_), _) => "TOUCHED",
+        (OpKind::Delete, _) => "DELETED",
+        (OpKind::Touch(_), _) => "TOUCHED",
         _ => "EXISTS",
     })
 }

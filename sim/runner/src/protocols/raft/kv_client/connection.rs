@@ -4,10 +4,8 @@ use super::link::Exchange;
 use super::{Route, Worker, commands, is_known};
 use crate::reports::ClientReport;
 use crate::reports::display::describe_call;
-use history::KvCall;
-use history::quoted;
-use kvapi::Transaction;
-use kvapi::{OpResult, TxnReply};
+use history::{Call, quoted};
+use kvapi::{OpResult, Txn, TxnReply};
 use protocols::BackendError;
 use sim_model::plan::ClientProtocol;
 
@@ -17,9 +15,9 @@ type ExpectedOutput<'a> = &'a (dyn Fn(&[OpResult]) -> Vec<u8> + Sync);
 impl Worker {
     /// Sends a transaction through a protocol, or directly if the protocol cannot express it.
     /// Returns whether the process of the client may begin another operation.
-    pub(super) async fn call_via(&mut self, protocol: ClientProtocol, txn: Transaction) -> bool {
+    pub(super) async fn call_via(&mut self, protocol: ClientProtocol, txn: Txn) -> bool {
         let Some(request) = commands::request(protocol, &txn) else {
-            return is_known(&self.call(KvCall::Txn(txn), Route::Leader).await);
+            return is_known(&self.call(Call::Txn(txn), Route::Leader).await);
         };
         let expected = |results: &[OpResult]| commands::reply(protocol, &txn, results);
         self.converse(protocol, request, &txn, &expected).await;
@@ -31,7 +29,7 @@ impl Worker {
         &mut self,
         protocol: ClientProtocol,
         request: Vec<u8>,
-        txn: &Transaction,
+        txn: &Txn,
         expected: ExpectedOutput<'_>,
     ) {
         let (start, last) = request.split_at(self.splits.below(request.len() as u64) as usize);
@@ -48,11 +46,11 @@ impl Worker {
 /// Says what is wrong with the `calls` and the output that a request for `txn` has caused.
 fn find_flaw(
     protocol: ClientProtocol,
-    (txn, expected): (&Transaction, ExpectedOutput<'_>),
+    (txn, expected): (&Txn, ExpectedOutput<'_>),
     Exchange { calls, output, is_closed }: &Exchange,
 ) -> Option<String> {
     let result = match &calls[..] {
-        [made] if matches!(&made.call, KvCall::Txn(it) if it == txn) => made.txn_result(),
+        [made] if matches!(&made.call, Call::Txn(it) if it == txn) => made.txn_result(),
         _ => {
             let texts: Vec<String> = calls.iter().map(|made| describe_call(&made.call)).collect();
             return Some(format!("the connection submits [{}]", texts.join("], [")));
@@ -82,7 +80,7 @@ mod tests {
     use super::*;
     use history::Reply;
     use kvapi::OpStatus;
-    use kvapi::{Action, KeyOp};
+    use kvapi::{OpKind, TxnOp};
 
     /// Judges a request to add 2 to a counter. The connection submits an increment for each element
     /// of `submitted`.
@@ -92,9 +90,9 @@ mod tests {
         output: &str,
         is_closed: bool,
     ) -> bool {
-        let incr = |by| Transaction::from(KeyOp::new("n", Action::Incr(by)));
+        let incr = |by| Txn::from(TxnOp::new("n", OpKind::Incr(by)));
         let made =
-            |by| BackendCall { call: KvCall::Txn(incr(by)), result: result.clone(), overtaken: 0 };
+            |by| BackendCall { call: Call::Txn(incr(by)), result: result.clone(), overtaken: 0 };
         let calls = submitted.iter().copied().map(made).collect();
         let (protocol, txn) = (ClientProtocol::Redis, incr(2));
         let expected = |results: &[OpResult]| commands::reply(protocol, &txn, results);

@@ -4,9 +4,8 @@
 use super::commands::{array, bulk, line, redis_request, start_of_reply};
 use super::{LastSeen, Route, Worker, bytes, is_known};
 use bytes::Bytes;
-use history::{KvCall, add_decimals, plain_op};
-use kvapi::{Action, KeyOp, Transaction};
-use kvapi::{KeyGuard, OpResult, OpStatus, Requirement, Ttl};
+use history::{Call, add_decimals, plain_op};
+use kvapi::{KeyGuard, OpKind, OpResult, OpStatus, Requirement, Ttl, Txn, TxnOp};
 use sim_model::PlannedCall;
 use sim_model::plan::{ClientProtocol, ExpireOption, PlannedCommand};
 
@@ -21,21 +20,21 @@ impl Worker {
             }
             PlannedCall::MixedClear { store_of, guarded } => {
                 let txn = mixed_clear(bytes(&store_of), self.shards(), guarded);
-                return is_known(&self.call(KvCall::Txn(txn), Route::Leader).await);
+                return is_known(&self.call(Call::Txn(txn), Route::Leader).await);
             }
             PlannedCall::Clear { store_of, listed } => {
-                let clear = Action::Clear { shards: self.shards(), listed };
+                let clear = OpKind::Clear { shards: self.shards(), listed };
                 let ops = vec![plain_op(bytes(&store_of), clear)];
-                let clear = Transaction { guards: Vec::new(), ops };
-                return is_known(&self.call(KvCall::Txn(clear), Route::Leader).await);
+                let clear = Txn { guards: Vec::new(), ops };
+                return is_known(&self.call(Call::Txn(clear), Route::Leader).await);
             }
         };
         let (requests, ops): (Vec<_>, Vec<_>) =
             commands.iter().map(|command| resolve(command, &self.last_seen)).unzip();
-        let txn = Transaction { guards: Vec::new(), ops: ops.concat() };
+        let txn = Txn { guards: Vec::new(), ops: ops.concat() };
         // A connection would refuse it before the store can.
-        if self.excess(&KvCall::Txn(txn.clone())).is_some() {
-            return is_known(&self.call(KvCall::Txn(txn), Route::Leader).await);
+        if self.excess(&Call::Txn(txn.clone())).is_some() {
+            return is_known(&self.call(Call::Txn(txn), Route::Leader).await);
         }
         let expected = |mut results: &[OpResult]| {
             let replies = commands.iter().zip(&ops).filter_map(|(command, ops)| {
@@ -48,28 +47,28 @@ impl Worker {
     }
 }
 
-fn mixed_clear(key: Bytes, shards: u32, is_guarded: bool) -> Transaction {
-    let clear = plain_op(key.clone(), Action::Clear { shards, listed: 0 });
+fn mixed_clear(key: Bytes, shards: u32, is_guarded: bool) -> Txn {
+    let clear = plain_op(key.clone(), OpKind::Clear { shards, listed: 0 });
     match is_guarded {
-        true => Transaction { guards: vec![KeyGuard { key, revision: 0 }], ops: vec![clear] },
-        false => Transaction { guards: Vec::new(), ops: vec![clear, plain_op(key, Action::Read)] },
+        true => Txn { guards: vec![KeyGuard { key, revision: 0 }], ops: vec![clear] },
+        false => Txn { guards: Vec::new(), ops: vec![clear, plain_op(key, OpKind::Read)] },
     }
 }
 
-fn require(test: Requirement, key: Bytes, next: u32) -> KeyOp {
-    plain_op(key, Action::Require { test, next })
+fn require(test: Requirement, key: Bytes, next: u32) -> TxnOp {
+    plain_op(key, OpKind::Require { test, next })
 }
 
-pub(super) fn set(value: &str) -> Action {
-    Action::Set { value: bytes(value), flags: 0, ttl: Ttl::Never }
+pub(super) fn set(value: &str) -> OpKind {
+    OpKind::Set { value: bytes(value), flags: 0, ttl: Ttl::Never }
 }
 
-pub(super) fn returning(op: KeyOp) -> KeyOp {
-    KeyOp { returns_value: true, ..op }
+pub(super) fn returning(op: TxnOp) -> TxnOp {
+    TxnOp { returns_value: true, ..op }
 }
 
-pub(super) fn add_decimal(key: &str, amount: &str) -> KeyOp {
-    returning(plain_op(bytes(key), Action::AddDecimal(bytes(amount))))
+pub(super) fn add_decimal(key: &str, amount: &str) -> TxnOp {
+    returning(plain_op(bytes(key), OpKind::AddDecimal(bytes(amount))))
 }
 
 /// The reply to `INCRBYFLOAT`, if the key had the value `old`.
@@ -92,10 +91,10 @@ fn request_with(planned: &[&str], end: &[&[u8]]) -> Vec<u8> {
 }
 
 /// The request for a command, and its operations.
-fn resolve(command: &PlannedCommand, seen: &LastSeen) -> (Vec<u8>, Vec<KeyOp>) {
+fn resolve(command: &PlannedCommand, seen: &LastSeen) -> (Vec<u8>, Vec<TxnOp>) {
     let request = |words: &[&str]| request_with(words, &[]);
     let op = |key: &String, kind| plain_op(bytes(key), kind);
-    let compared = |start: &[&str], equal: bool, then: KeyOp| {
+    let compared = |start: &[&str], equal: bool, then: TxnOp| {
         let value = seen.in_transactions.value(&then.key);
         let (option, test): (_, fn(Bytes) -> Requirement) =
             if equal { ("IFEQ", Requirement::Equal) } else { ("IFNE", Requirement::Unequal) };
@@ -107,25 +106,25 @@ fn resolve(command: &PlannedCommand, seen: &LastSeen) -> (Vec<u8>, Vec<KeyOp>) {
             compared(&["SET", key, value], *equal, op(key, set(value)))
         }
         PlannedCommand::Delex { key, equal } => {
-            compared(&["DELEX", key], *equal, op(key, Action::Delete))
+            compared(&["DELEX", key], *equal, op(key, OpKind::Delete))
         }
         PlannedCommand::Pexpire { key, millis, option } => {
             let (word, test) = expire_option(*option, (*millis).into());
-            let touch = op(key, Action::Touch(Ttl::Millis((*millis).into())));
+            let touch = op(key, OpKind::Touch(Ttl::Millis((*millis).into())));
             let ops = vec![require(test, bytes(key), 1), touch];
             (request(&["PEXPIRE", key, &millis.to_string(), word]), ops)
         }
         PlannedCommand::PexpireTime { key } => {
-            (request(&["PEXPIRETIME", key]), vec![op(key, Action::Read)])
+            (request(&["PEXPIRETIME", key]), vec![op(key, OpKind::Read)])
         }
         PlannedCommand::GetRange { key, start, end } => {
-            let ops = vec![returning(op(key, Action::Read))];
+            let ops = vec![returning(op(key, OpKind::Read))];
             (request(&["GETRANGE", key, &start.to_string(), &end.to_string()]), ops)
         }
         PlannedCommand::SetRange { key, offset, value } => {
-            let write = Action::SetRange { offset: (*offset).into(), bytes: bytes(value) };
+            let write = OpKind::SetRange { offset: (*offset).into(), bytes: bytes(value) };
             let op =
-                if value.is_empty() { op(key, Action::Read) } else { plain_op(bytes(key), write) };
+                if value.is_empty() { op(key, OpKind::Read) } else { plain_op(bytes(key), write) };
             (request(&["SETRANGE", key, &offset.to_string(), value]), vec![op])
         }
         PlannedCommand::IncrByFloat { key, hundredths } => {
@@ -154,13 +153,13 @@ fn expire_option(option: ExpireOption, millis: u64) -> (&'static str, Requiremen
     }
 }
 
-fn rename(from: Bytes, to: Bytes, nx: bool) -> Vec<KeyOp> {
-    let read = plain_op(from.clone(), Action::Read);
+fn rename(from: Bytes, to: Bytes, nx: bool) -> Vec<TxnOp> {
+    let read = plain_op(from.clone(), OpKind::Read);
     if from == to && !nx {
         return vec![read];
     }
     let is_free = nx.then(|| require(Requirement::Absent, to.clone(), 3));
-    let moves = [read, plain_op(to, Action::CopyPrevious), plain_op(from, Action::Delete)];
+    let moves = [read, plain_op(to, OpKind::CopyPrevious), plain_op(from, OpKind::Delete)];
     is_free.into_iter().chain(moves).collect()
 }
 

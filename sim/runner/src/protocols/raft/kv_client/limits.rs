@@ -1,20 +1,20 @@
 //! The operations that a store must reject, whatever its state: see the limits in [`kvapi`].
 
-use history::{KvCall, MAX_BATCH_BYTES, MAX_KEY, MAX_VALUE, charged_bytes, keys_of, written_bytes};
+use history::{Call, MAX_BATCH_BYTES, MAX_KEY, MAX_VALUE, charged_bytes, keys_of, written_bytes};
 
 /// Describes how an operation exceeds a limit. `None`: it does not. `shard_of` returns the shard of
 /// a key, if the store has shards.
-pub(super) fn excess(call: &KvCall, shard_of: impl Fn(&[u8]) -> Option<u32>) -> Option<String> {
+pub(super) fn excess(call: &Call, shard_of: impl Fn(&[u8]) -> Option<u32>) -> Option<String> {
     let key = |key: &[u8]| too_large("key", key.len(), MAX_KEY);
     let value = |value: &[u8]| too_large("value", value.len(), MAX_VALUE);
     match call {
         // A key that is too large does not exist, and a store may say so.
-        KvCall::Get { .. } | KvCall::Scan { .. } => None,
-        KvCall::Delete { .. } => key(call.key()),
-        KvCall::Put { value: new, .. }
-        | KvCall::Append { value: new, .. }
-        | KvCall::Cas { value: new, .. } => key(call.key()).or_else(|| value(new)),
-        KvCall::Txn(txn) => {
+        Call::Get { .. } | Call::Scan { .. } => None,
+        Call::Delete { .. } => key(call.key()),
+        Call::Put { value: new, .. }
+        | Call::Append { value: new, .. }
+        | Call::Cas { value: new, .. } => key(call.key()).or_else(|| value(new)),
+        Call::Txn(txn) => {
             if call.spans_shards(|key| shard_of(key)) {
                 return Some("on keys of several shards".into());
             }
@@ -35,12 +35,12 @@ fn too_large(what: &str, size: usize, limit: usize) -> Option<String> {
 mod tests {
     use super::*;
     use bytes::Bytes;
-    use kvapi::{Action, KeyOp, Transaction};
+    use kvapi::{OpKind, Txn, TxnOp};
 
     #[test]
     fn keys_and_values_may_reach_their_limits() {
         let put = |key, value| {
-            let call = KvCall::Put { key: vec![0; key].into(), value: vec![0; value].into() };
+            let call = Call::Put { key: vec![0; key].into(), value: vec![0; value].into() };
             excess(&call, |_| None)
         };
         assert_eq!(put(MAX_KEY, MAX_VALUE), None);
@@ -50,17 +50,16 @@ mod tests {
 
     #[test]
     fn a_transaction_has_a_limit_for_all_its_values_together() {
-        let set = KeyOp::new(Bytes::from("k"), Action::set(vec![0; MAX_VALUE]));
-        let sets =
-            |count| KvCall::Txn(Transaction { guards: Vec::new(), ops: vec![set.clone(); count] });
+        let set = TxnOp::new(Bytes::from("k"), OpKind::set(vec![0; MAX_VALUE]));
+        let sets = |count| Call::Txn(Txn { guards: Vec::new(), ops: vec![set.clone(); count] });
         assert_eq!(excess(&sets(3), |_| None), None);
         assert!(excess(&sets(4), |_| None).unwrap().contains("a total size of"));
     }
 
     #[test]
     fn the_keys_of_a_transaction_belong_to_one_shard() {
-        let ops = ["a", "b"].map(|key| KeyOp::new(Bytes::from(key), Action::Read)).into();
-        let call = KvCall::Txn(Transaction { guards: Vec::new(), ops });
+        let ops = ["a", "b"].map(|key| TxnOp::new(Bytes::from(key), OpKind::Read)).into();
+        let call = Call::Txn(Txn { guards: Vec::new(), ops });
         assert_eq!(excess(&call, |_| None), None);
         assert_eq!(excess(&call, |_| Some(3)), None);
         assert!(excess(&call, |key| Some(key[0].into())).is_some());

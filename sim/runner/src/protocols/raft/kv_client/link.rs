@@ -10,10 +10,8 @@ use bytes::{Bytes, BytesMut};
 use futures::FutureExt;
 use futures::channel::oneshot;
 use futures::future::BoxFuture;
-use history::Reply;
-use history::{KvCall, keys_of, shard_of_key};
-use kvapi::Transaction;
-use kvapi::TxnReply;
+use history::{Call, Reply, keys_of, shard_of_key};
+use kvapi::{Txn, TxnReply};
 use labrpc::Tuning;
 use protocols::memcached::{MemcachedConnection, MemcachedNode, MemcachedOptions};
 use protocols::redis::{RedisConnection, RedisNode, RedisOptions};
@@ -28,7 +26,7 @@ use std::task::Poll;
 
 /// A call that a connection has made, and its result.
 pub(super) struct BackendCall {
-    pub call: KvCall,
+    pub call: Call,
     pub result: Result<Reply, BackendError>,
     /// The number of earlier calls whose result still mattered when the connection made this one.
     pub overtaken: usize,
@@ -47,7 +45,7 @@ pub(super) struct Exchange {
 struct WaitingCall {
     number: usize,
     overtaken: usize,
-    call: KvCall,
+    call: Call,
     result: oneshot::Sender<Result<Reply, BackendError>>,
 }
 
@@ -78,7 +76,7 @@ impl ClientBackend {
         self.queue.lock().expect("a panic ends the run")
     }
 
-    fn enqueue(&self, call: KvCall) -> BoxFuture<'static, Result<Reply, BackendError>> {
+    fn enqueue(&self, call: Call) -> BoxFuture<'static, Result<Reply, BackendError>> {
         let ((result, receiver), mut queue) = (oneshot::channel(), self.queue());
         let number = queue.made;
         let overtaken = queue.waiting.iter().filter(|earlier| earlier.matters()).count();
@@ -96,7 +94,7 @@ impl ClientBackend {
             count => choose(count as u64) as usize,
         };
         let shard = |it: &WaitingCall| match &it.call {
-            KvCall::Txn(txn) => keys_of(txn).next().map(|key| shard_of_key(key, self.shards)),
+            Call::Txn(txn) => keys_of(txn).next().map(|key| shard_of_key(key, self.shards)),
             _ => None,
         };
         match shard(&waiting[chosen]) {
@@ -119,12 +117,8 @@ impl Backend for ClientBackend {
         self.tuning.plants(bug)
     }
 
-    fn submit(&self, txn: kvapi::Txn) -> TxnFuture {
-        self.submit_transaction(txn.into())
-    }
-
-    fn submit_transaction(&self, txn: Transaction) -> TxnFuture {
-        Box::pin(self.enqueue(KvCall::Txn(txn)).map(|reply| match reply? {
+    fn submit(&self, txn: Txn) -> TxnFuture {
+        Box::pin(self.enqueue(Call::Txn(txn)).map(|reply| match reply? {
             Reply::Txn(reply) => Ok(reply),
             _ => Err(BackendError::Unknown),
         }))
@@ -137,7 +131,7 @@ impl Backend for ClientBackend {
         limit: u64,
     ) -> BoxFuture<'_, Result<(Vec<Bytes>, bool), BackendError>> {
         let limit = limit.try_into().unwrap_or(u32::MAX);
-        Box::pin(self.enqueue(KvCall::Scan { prefix, limit, after }).map(|reply| match reply {
+        Box::pin(self.enqueue(Call::Scan { prefix, limit, after }).map(|reply| match reply {
             Ok(Reply::Entries { items, more, .. }) => {
                 Ok((items.into_iter().map(|(key, ..)| key).collect(), more))
             }
@@ -294,8 +288,8 @@ mod tests {
 
     #[test]
     fn a_call_overtakes_every_earlier_one_except_an_abandoned_read() {
-        let read = || KvCall::Get { key: "k".into() };
-        let write = || KvCall::Delete { key: "k".into() };
+        let read = || Call::Get { key: "k".into() };
+        let write = || Call::Delete { key: "k".into() };
         for (earlier, is_awaited, overtaken) in
             [(read(), true, 1), (read(), false, 0), (write(), true, 1), (write(), false, 1)]
         {

@@ -27,10 +27,8 @@ use crate::reports::display::describe_call;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::select;
-use history::KvCall;
 use history::{Call, Expect, Reply};
-use kvapi::ChangePage;
-use kvapi::Transaction;
+use kvapi::{ChangePage, Txn};
 use labrpc::{NodeId, Rng, Time};
 use sim_model::PlannedCall;
 use sim_model::plan::{ClientProtocol, Knobs, KvOp};
@@ -147,7 +145,7 @@ impl ClientWorker for Worker {
                 let what =
                     format!("no command of {protocol:?}: `sim` lacks its feature `protocols`");
                 self.client.shared.add_unreached(what);
-                is_known(&self.call(KvCall::Txn(txn), Route::Leader).await)
+                is_known(&self.call(Call::Txn(txn), Route::Leader).await)
             }
             #[cfg(feature = "protocols")]
             ResolvedOp::Extended(call) => self.call_extended(call).await,
@@ -202,27 +200,25 @@ impl Worker {
     }
 
     /// Calls the key/value service.
-    async fn call(&mut self, call: KvCall, route: Route) -> CallResult {
+    async fn call(&mut self, call: Call, route: Route) -> CallResult {
         let process = self.process;
         self.client.lab.report(&ClientReport::Invoked { process, call: call.clone() });
         let clerk = self.clerk.as_mut().expect("the plan fits the system under test");
         let deadline = self.client.deadline();
-        let result = match (call.clone().into_plain(), route) {
+        let result = match (&call, route) {
             // Plans send transactions only to the leader.
-            (Err(txn), _) => {
+            (Call::Txn(txn), _) => {
                 let replies =
-                    self.client.unless_stopped(clerk.call_batch(vec![txn], deadline)).await;
+                    self.client.unless_stopped(clerk.call_batch(vec![txn.clone()], deadline)).await;
                 replies.map(|replies| {
                     <[_; 1]>::try_from(replies?).map(|[it]| it).or(Err(CallError::Unknown))
                 })
             }
-            (Ok(call), Route::Leader) => {
-                self.client.unless_stopped(clerk.call(&call, deadline)).await
-            }
-            (Ok(call), Route::TwoClerks) => {
+            (_, Route::Leader) => self.client.unless_stopped(clerk.call(&call, deadline)).await,
+            (_, Route::TwoClerks) => {
                 self.client.unless_stopped(clerk.call_twice(&call, deadline)).await
             }
-            (Ok(call), Route::AnyServer) => {
+            (_, Route::AnyServer) => {
                 let reply = clerk.read_replica(&call, false, deadline);
                 let reply = self.client.unless_stopped(reply).await;
                 reply.map(|reply| reply.map(|reply| reply.answer))
@@ -240,13 +236,13 @@ impl Worker {
         }
         self.client.lab.report(&ClientReport::Returned { process, result: result.clone() });
         let error = match call {
-            KvCall::Txn(_) if excess.is_none() => error.map(|error| self.as_claimed(error)),
+            Call::Txn(_) if excess.is_none() => error.map(|error| self.as_claimed(error)),
             _ => error,
         };
         // A service need not support these operations.
         let is_optional = matches!(
             call,
-            KvCall::Cas { .. } | KvCall::Delete { .. } | KvCall::Scan { .. } | KvCall::Txn(_)
+            Call::Cas { .. } | Call::Delete { .. } | Call::Scan { .. } | Call::Txn(_)
         );
         if let Some(error) = error.filter(|error| !is_optional || *error != CallError::Unsupported)
         {
@@ -257,7 +253,7 @@ impl Worker {
 
     /// Describes how an operation exceeds a limit, if the service claims to have the limits of
     /// `kvapi`.
-    fn excess(&self, call: &KvCall) -> Option<String> {
+    fn excess(&self, call: &Call) -> Option<String> {
         let is_claimed = self.client.shared.options.capabilities.transactions;
         if is_claimed { limits::excess(call, |key| self.shard_of(key)) } else { None }
     }
@@ -351,9 +347,9 @@ fn error<T>(result: &Option<Result<T, CallError>>) -> Option<CallError> {
 
 /// An operation of the plan, with the values that it depends on filled in.
 enum ResolvedOp {
-    Call(KvCall, Route),
+    Call(Call, Route),
     /// A transaction as a command of Redis or memcached.
-    Command(ClientProtocol, Transaction),
+    Command(ClientProtocol, Txn),
     Extended(PlannedCall),
     Watch {
         prefix: Bytes,
@@ -416,34 +412,34 @@ impl LastSeen {
             }
             KvOp::Txn(planned) => match (planned.via, self.in_transactions.resolve(planned)) {
                 (Some(protocol), txn) => return ResolvedOp::Command(protocol, txn),
-                (None, txn) => KvCall::Txn(txn),
+                (None, txn) => Call::Txn(txn),
             },
             KvOp::GetAnywhere { key, stale: true } => {
                 return ResolvedOp::StaleRead(Call::Get { key: bytes(key) });
             }
-            KvOp::Get { key } | KvOp::GetAnywhere { key, .. } => KvCall::Get { key: bytes(key) },
-            KvOp::Put { key, value } => KvCall::Put { key: bytes(key), value: bytes(value) },
+            KvOp::Get { key } | KvOp::GetAnywhere { key, .. } => Call::Get { key: bytes(key) },
+            KvOp::Put { key, value } => Call::Put { key: bytes(key), value: bytes(value) },
             KvOp::Append { key, value } | KvOp::AppendTwice { key, value } => {
-                KvCall::Append { key: bytes(key), value: bytes(value) }
+                Call::Append { key: bytes(key), value: bytes(value) }
             }
-            KvOp::Delete { key } => KvCall::Delete { key: bytes(key) },
+            KvOp::Delete { key } => Call::Delete { key: bytes(key) },
             KvOp::Cas { key, by_version, value } => {
                 let key = bytes(key);
                 let value = bytes(value);
                 let (held, version) = self.keys.get(&key).cloned().unwrap_or((None, 0));
                 let expect =
                     if *by_version { Expect::Version(version) } else { Expect::Value(held) };
-                KvCall::Cas { key, expect, value }
+                Call::Cas { key, expect, value }
             }
             KvOp::Update { key, value } => {
-                KvCall::Cas { key: bytes(key), expect: Expect::Present, value: bytes(value) }
+                Call::Cas { key: bytes(key), expect: Expect::Present, value: bytes(value) }
             }
             KvOp::Scan { prefix, limit } => {
-                KvCall::Scan { prefix: bytes(prefix), limit: *limit, after: None }
+                Call::Scan { prefix: bytes(prefix), limit: *limit, after: None }
             }
             KvOp::NextPage { limit } => {
                 let (prefix, after) = self.scan.clone();
-                KvCall::Scan { prefix, limit: *limit, after }
+                Call::Scan { prefix, limit: *limit, after }
             }
         };
         let route = match op {
@@ -454,24 +450,24 @@ impl LastSeen {
         ResolvedOp::Call(call, route)
     }
 
-    fn update(&mut self, call: &KvCall, reply: &Reply) {
+    fn update(&mut self, call: &Call, reply: &Reply) {
         match (call, reply) {
-            (KvCall::Get { key }, Reply::Value { value, version })
-            | (KvCall::Cas { key, .. }, Reply::CasFailed { value, version }) => {
+            (Call::Get { key }, Reply::Value { value, version })
+            | (Call::Cas { key, .. }, Reply::CasFailed { value, version }) => {
                 self.keys.insert(key.clone(), (value.clone(), *version));
             }
             (
-                KvCall::Put { key, value } | KvCall::Cas { key, value, .. },
+                Call::Put { key, value } | Call::Cas { key, value, .. },
                 Reply::Written { version },
             ) => {
                 self.keys.insert(key.clone(), (Some(value.clone()), *version));
             }
-            (KvCall::Delete { key } | KvCall::Append { key, .. }, _) => _ = self.keys.remove(key),
-            (KvCall::Scan { prefix, after, .. }, Reply::Entries { items, more, .. }) => {
+            (Call::Delete { key } | Call::Append { key, .. }, _) => _ = self.keys.remove(key),
+            (Call::Scan { prefix, after, .. }, Reply::Entries { items, more, .. }) => {
                 let last = items.last().map(|(key, ..)| key).or(after.as_ref());
                 self.scan = (prefix.clone(), last.filter(|_| *more).cloned());
             }
-            (KvCall::Txn(txn), Reply::Txn(reply)) => self.in_transactions.update(txn, reply),
+            (Call::Txn(txn), Reply::Txn(reply)) => self.in_transactions.update(txn, reply),
             _ => {}
         }
     }

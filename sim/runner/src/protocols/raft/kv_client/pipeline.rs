@@ -8,7 +8,7 @@ use super::{Worker, bytes};
 use crate::reports::ClientReport;
 use bytes::Bytes;
 use history::plain_op;
-use kvapi::{Action, KeyOp, Transaction};
+use kvapi::{OpKind, Txn, TxnOp};
 use sim_model::plan::{ClientProtocol, PlannedOp};
 use sim_model::{Pipeline, PipelineStep};
 
@@ -65,21 +65,21 @@ impl Worker {
         let resolve = |op: &PlannedOp| self.last_seen.in_transactions.resolve_op(op);
         let all = |keys: &[String]| Vec::from_iter(keys.iter().map(|key| bytes(key)));
         let multi = |ops: &[PlannedOp], end: &[u8], command| {
-            let queue = |op: KeyOp| Some((redis_command(&op)?, SentCommand::Queued(op)));
+            let queue = |op: TxnOp| Some((redis_command(&op)?, SentCommand::Queued(op)));
             let start = (array(&[b"MULTI"]), SentCommand::Local(line("+OK")));
             let queued = ops.iter().map(resolve).filter_map(queue);
             [start].into_iter().chain(queued).chain([(array(&[end]), command)]).collect()
         };
         vec![match step {
             PipelineStep::Op(op) => {
-                let txn = Transaction { guards: Vec::new(), ops: vec![resolve(op)] };
+                let txn = Txn { guards: Vec::new(), ops: vec![resolve(op)] };
                 let Some(request) = commands::request(via, &txn) else { return Vec::new() };
                 (request, SentCommand::Keys(txn.ops, KeysReply::OfOperation))
             }
             PipelineStep::Wait(_) => return Vec::new(),
             _ if via == ClientProtocol::Memcached => return Vec::new(),
             PipelineStep::Mget(keys) => {
-                let ops = all(keys).into_iter().map(|key| returning(plain_op(key, Action::Read)));
+                let ops = all(keys).into_iter().map(|key| returning(plain_op(key, OpKind::Read)));
                 (command("MGET", all(keys)), SentCommand::Keys(ops.collect(), KeysReply::Values))
             }
             PipelineStep::Mset { keys, value } => {
@@ -88,7 +88,7 @@ impl Worker {
                 (command("MSET", words), SentCommand::Keys(ops.collect(), KeysReply::Ok))
             }
             PipelineStep::Del(keys) => {
-                let ops = all(keys).into_iter().map(|key| plain_op(key, Action::Delete));
+                let ops = all(keys).into_iter().map(|key| plain_op(key, OpKind::Delete));
                 (command("DEL", all(keys)), SentCommand::Keys(ops.collect(), KeysReply::Existing))
             }
             PipelineStep::IncrByFloat { key, amount } => (

@@ -11,10 +11,8 @@ use super::extended::sum_reply;
 use super::link::{BackendCall, Exchange};
 use crate::reports::display::describe_call;
 use bytes::Bytes;
-use history::{KvCall, keys_of, only_reads, plain_op, shard_of_key, transaction_text};
-use history::{Reply, quoted};
-use kvapi::{Action, KeyOp, Transaction};
-use kvapi::{KeyGuard, OpResult, TxnReply};
+use history::{Call, Reply, keys_of, only_reads, plain_op, quoted, shard_of_key, txn_text};
+use kvapi::{KeyGuard, OpKind, OpResult, Txn, TxnOp, TxnReply};
 use protocols::BackendError;
 use sim_model::plan::ClientProtocol;
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,13 +21,13 @@ use std::mem::take;
 /// What a command means.
 pub(super) enum SentCommand {
     /// These operations, as one transaction for each shard.
-    Keys(Vec<KeyOp>, KeysReply),
+    Keys(Vec<TxnOp>, KeysReply),
     /// The command needs no store, and has this reply.
     Local(Vec<u8>),
     Watch(Vec<Bytes>),
     /// `UNWATCH` or `DISCARD`.
     Forget,
-    Queued(KeyOp),
+    Queued(TxnOp),
     Exec,
     Scan(ScanPage),
 }
@@ -88,7 +86,7 @@ impl<'a> Unexplained<'a> {
         self.expect("\r\n").map(|()| rest)
     }
 
-    fn take_call(&mut self, is_wanted: impl Fn(&KvCall) -> bool) -> Option<&'a BackendCall> {
+    fn take_call(&mut self, is_wanted: impl Fn(&Call) -> bool) -> Option<&'a BackendCall> {
         let at = self.calls.iter().position(|made| is_wanted(&made.call))?;
         Some(self.calls.remove(at))
     }
@@ -101,7 +99,7 @@ pub(super) struct ConnectionModel {
     /// The revision of each key at its first `WATCH`.
     watched: BTreeMap<Bytes, u64>,
     has_failed_watch: bool,
-    queued: Vec<KeyOp>,
+    queued: Vec<TxnOp>,
     /// How the last scan continues, unless it has ended.
     pub next_page: Option<ScanPage>,
 }
@@ -153,25 +151,23 @@ impl ConnectionModel {
         }
     }
 
-    fn shards_of(&self, txn: &Transaction) -> BTreeSet<u32> {
+    fn shards_of(&self, txn: &Txn) -> BTreeSet<u32> {
         keys_of(txn).map(|key| shard_of_key(key, self.shards)).collect()
     }
 
     /// Demands that `txn` is the next transaction of its shard. Returns its result.
     fn submitted<'a>(
         &self,
-        txn: &Transaction,
+        txn: &Txn,
         rest: &mut Unexplained<'a>,
     ) -> Result<Result<&'a TxnReply, BackendError>, Halt> {
         let shards = self.shards_of(txn);
-        let is_there = |it: &Transaction| !self.shards_of(it).is_disjoint(&shards);
-        match rest.take_call(|call| matches!(call, KvCall::Txn(it) if is_there(it))) {
-            Some(made) if matches!(&made.call, KvCall::Txn(it) if it == txn) => {
-                Ok(made.txn_result())
-            }
+        let is_there = |it: &Txn| !self.shards_of(it).is_disjoint(&shards);
+        match rest.take_call(|call| matches!(call, Call::Txn(it) if is_there(it))) {
+            Some(made) if matches!(&made.call, Call::Txn(it) if it == txn) => Ok(made.txn_result()),
             other => Err(Halt::Flaw(format!(
                 "the next transaction of the shard must be [{}], not [{}]",
-                transaction_text(txn),
+                txn_text(txn),
                 other.map_or(String::new(), |made| describe_call(&made.call))
             ))),
         }
@@ -191,17 +187,17 @@ impl ConnectionModel {
 
     fn keys(
         &self,
-        ops: &[KeyOp],
+        ops: &[TxnOp],
         form: &KeysReply,
         rest: &mut Unexplained<'_>,
     ) -> Result<(), Halt> {
-        let whole = Transaction { guards: Vec::new(), ops: ops.to_vec() };
+        let whole = Txn { guards: Vec::new(), ops: ops.to_vec() };
         let (mut results, mut errors) = (BTreeMap::new(), Vec::new());
         for shard in self.shards_of(&whole) {
-            let is_there = |(_, op): &(usize, KeyOp)| shard_of_key(&op.key, self.shards) == shard;
+            let is_there = |(_, op): &(usize, TxnOp)| shard_of_key(&op.key, self.shards) == shard;
             let (places, ops): (Vec<_>, _) =
                 ops.iter().cloned().enumerate().filter(is_there).unzip();
-            match self.submitted(&Transaction { guards: Vec::new(), ops }, rest)? {
+            match self.submitted(&Txn { guards: Vec::new(), ops }, rest)? {
                 Ok(TxnReply::Committed(part)) => {
                     results.extend(places.into_iter().zip(part.clone()))
                 }
@@ -235,8 +231,8 @@ impl ConnectionModel {
     }
 
     fn watch(&mut self, keys: &[Bytes], rest: &mut Unexplained<'_>) -> Result<(), Halt> {
-        let ops = keys.iter().map(|key| plain_op(key.clone(), Action::Read)).collect();
-        let read = Transaction { guards: Vec::new(), ops };
+        let ops = keys.iter().map(|key| plain_op(key.clone(), OpKind::Read)).collect();
+        let read = Txn { guards: Vec::new(), ops };
         if self.shards_of(&read).len() > 1 {
             self.has_failed_watch = true;
             return rest.expect_line("-CROSSSLOT ").map(drop);
@@ -259,7 +255,7 @@ impl ConnectionModel {
     fn exec(&mut self, rest: &mut Unexplained<'_>) -> Result<(), Halt> {
         let guard = |(key, revision)| KeyGuard { key, revision };
         let guards = take(&mut self.watched).into_iter().map(guard).collect();
-        let (txn, aborted) = (Transaction { guards, ops: take(&mut self.queued) }, line("*-1"));
+        let (txn, aborted) = (Txn { guards, ops: take(&mut self.queued) }, line("*-1"));
         match self.shards_of(&txn).len() {
             _ if take(&mut self.has_failed_watch) => rest.expect(aborted),
             0 => rest.expect(line("*0")),
@@ -276,7 +272,7 @@ impl ConnectionModel {
 
     fn scan(&mut self, page: &ScanPage, rest: &mut Unexplained<'_>) -> Result<(), Halt> {
         let ScanPage { prefix, suffix, count, after, .. } = page.clone();
-        let wanted = KvCall::Scan { prefix: prefix.clone(), limit: count.into(), after };
+        let wanted = Call::Scan { prefix: prefix.clone(), limit: count.into(), after };
         let flaw = |text: &str| Halt::Flaw(format!("the connection must {text}"));
         let made = rest.take_call(|call| *call == wanted);
         let made = made.ok_or_else(|| flaw(&format!("ask for {}", describe_call(&wanted))))?;
@@ -302,7 +298,7 @@ impl ConnectionModel {
 }
 
 /// An array with the reply to each operation.
-fn replies(ops: &[KeyOp], results: &[OpResult]) -> Vec<u8> {
+fn replies(ops: &[TxnOp], results: &[OpResult]) -> Vec<u8> {
     let replies = ops.iter().zip(results).flat_map(|(op, result)| redis_reply(op, result));
     line(format!("*{}", ops.len())).into_iter().chain(replies).collect()
 }

@@ -2,8 +2,7 @@
 
 use super::bytes;
 use bytes::Bytes;
-use kvapi::{Action, KeyOp, Transaction};
-use kvapi::{KeyGuard, KeyInfo, Precondition, Ttl, TxnReply};
+use kvapi::{KeyGuard, KeyInfo, OpKind, Precondition, Ttl, Txn, TxnOp, TxnReply};
 use sim_model::plan::{PlannedCondition, PlannedOp, PlannedTtl, PlannedTxn, Verb};
 use std::collections::BTreeMap;
 
@@ -15,16 +14,16 @@ use std::collections::BTreeMap;
 pub(super) struct SeenKeys(BTreeMap<Bytes, (Option<KeyInfo>, Bytes)>);
 
 impl SeenKeys {
-    pub fn resolve(&self, planned: &PlannedTxn) -> Transaction {
+    pub fn resolve(&self, planned: &PlannedTxn) -> Txn {
         let guard = |key: &String| {
             let key = bytes(key);
             KeyGuard { revision: self.seen(&key, |info| info.revision), key }
         };
         let ops = planned.ops.iter().map(|op| self.resolve_op(op)).collect();
-        Transaction { guards: planned.guards.iter().map(guard).collect(), ops }
+        Txn { guards: planned.guards.iter().map(guard).collect(), ops }
     }
 
-    pub fn resolve_op(&self, PlannedOp { key, verb, condition, get }: &PlannedOp) -> KeyOp {
+    pub fn resolve_op(&self, PlannedOp { key, verb, condition, get }: &PlannedOp) -> TxnOp {
         let key = bytes(key);
         let condition = match condition {
             None => Precondition::Always,
@@ -37,7 +36,7 @@ impl SeenKeys {
                 Precondition::ValueRevision(self.seen(&key, |info| info.value_revision))
             }
         };
-        KeyOp { key, condition, action: kind(verb), returns_value: *get }
+        TxnOp { key, condition, kind: kind(verb), returns_value: *get }
     }
 
     fn seen(&self, key: &Bytes, number: fn(KeyInfo) -> u64) -> u64 {
@@ -50,13 +49,12 @@ impl SeenKeys {
         self.0.get(key).map(|(_, value)| value.clone()).unwrap_or_default()
     }
 
-    pub fn update(&mut self, txn: &Transaction, reply: &TxnReply) {
+    pub fn update(&mut self, txn: &Txn, reply: &TxnReply) {
         if let TxnReply::Committed(results) = reply {
             for (op, result) in txn.ops.iter().zip(results) {
                 let (info, last) = self.0.entry(op.key.clone()).or_default();
                 *info = result.before;
-                if let (Action::Set { value, .. }, _) | (_, Some(value)) =
-                    (&op.action, &result.value)
+                if let (OpKind::Set { value, .. }, _) | (_, Some(value)) = (&op.kind, &result.value)
                 {
                     *last = value.clone();
                 }
@@ -65,23 +63,23 @@ impl SeenKeys {
     }
 }
 
-fn kind(verb: &Verb) -> Action {
+fn kind(verb: &Verb) -> OpKind {
     let ttl = |planned: &PlannedTtl| match planned {
         PlannedTtl::Never => Ttl::Never,
         PlannedTtl::AsBefore => Ttl::Keep,
         PlannedTtl::After(span) => Ttl::Millis(span.0.as_millis() as u64),
     };
     match verb {
-        Verb::Read => Action::Read,
+        Verb::Read => OpKind::Read,
         Verb::Set { value, flags, expire } => {
-            Action::Set { value: bytes(value), flags: *flags, ttl: ttl(expire) }
+            OpKind::Set { value: bytes(value), flags: *flags, ttl: ttl(expire) }
         }
-        Verb::Append(value) => Action::Append(bytes(value)),
-        Verb::Prepend(value) => Action::Prepend(bytes(value)),
-        Verb::Delete => Action::Delete,
-        Verb::Touch(expire) => Action::Touch(ttl(expire)),
-        Verb::Incr(by) => Action::Incr(*by),
-        Verb::IncrUnsigned(by) => Action::IncrUnsigned(*by),
-        Verb::DecrUnsigned(by) => Action::DecrUnsigned(*by),
+        Verb::Append(value) => OpKind::Append(bytes(value)),
+        Verb::Prepend(value) => OpKind::Prepend(bytes(value)),
+        Verb::Delete => OpKind::Delete,
+        Verb::Touch(expire) => OpKind::Touch(ttl(expire)),
+        Verb::Incr(by) => OpKind::Incr(*by),
+        Verb::IncrUnsigned(by) => OpKind::IncrUnsigned(*by),
+        Verb::DecrUnsigned(by) => OpKind::DecrUnsigned(*by),
     }
 }

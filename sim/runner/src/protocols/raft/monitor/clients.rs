@@ -13,15 +13,16 @@ impl RaftMonitor {
         match *report {
             ClientReport::Invoked { process, ref call } => {
                 self.ledger.history.invoked(stamp, process, call);
-                self.oracles.call_invoked(process, call);
+                self.oracles.operation_invoked(process, call);
             }
             ClientReport::Batched { process, nth } => self.oracles.operation_batched(process, nth),
             ClientReport::Returned { process, ref result } => {
                 let call = self.ledger.history.returned(stamp, process, result.as_ref());
                 match (&call, result) {
                     (Some(call), Some(Ok(answer))) => {
-                        self.marks.call_completed(process, call, answer);
-                        let violation = self.oracles.call_completed(stamp, process, call, answer);
+                        self.marks.operation_completed(process, call, answer);
+                        let violation =
+                            self.oracles.operation_completed(stamp, process, call, answer);
                         self.ledger.violate_if(violation);
                     }
                     (Some(_), Some(Err(CallError::Unknown))) => self.marks.outcome_unknown(),

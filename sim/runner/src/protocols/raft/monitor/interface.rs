@@ -46,7 +46,7 @@ impl ProtocolMonitor for RaftMonitor {
 
     fn at_end(&mut self, stamp: EventTime, messages: u64) -> Option<Violation> {
         (self.oracles.at_end(stamp, messages))
-            .or_else(|| self.ledger.check_history(stamp, self.oracles.unacknowledged_calls()))
+            .or_else(|| self.ledger.check_history(stamp, self.oracles.unacknowledged()))
             .or_else(|| self.early_failure.take())
     }
 

@@ -1,7 +1,7 @@
 //! Passes the commands that a key/value service applies or refuses to the checks.
 
 use super::RaftMonitor;
-use history::KvCall;
+use history::Call;
 use labrpc::Index;
 use labrpc::sim::EventTime;
 use sim_model::system::kv::LogPosition;
@@ -28,10 +28,10 @@ impl RaftMonitor {
         };
         if executed {
             for entry in &entries {
-                let violation = self.oracles.call_executed(stamp, group, index, entry);
+                let violation = self.oracles.operation_executed(stamp, group, index, entry);
                 self.ledger.violate_if(violation);
             }
-        } else if self.oracles.has_executed_call(group, index, first) {
+        } else if self.oracles.has_executed(group, index, first) {
             self.marks.operation_duplicated();
         }
     }
@@ -47,15 +47,15 @@ impl RaftMonitor {
         let LogPosition { group: number, .. } = group.log_position(index);
         let Some(kv) = self.ledger.system.as_kv() else { return };
         let call = if is_query {
-            kv.decode_query(number, request).map(KvCall::from)
+            kv.decode_query(number, request).map(Call::from)
         } else {
             kv.decode_calls(number, request).pop().map(|entry| entry.call)
         };
         let violation = match call {
             // A scan reads several shards. The report does not say which of them the server refused
             // to read.
-            Some(KvCall::Scan { .. }) => return self.marks.scan_refused(),
-            Some(call) => self.oracles.call_refused(stamp, group, index, &call),
+            Some(Call::Scan { .. }) => return self.marks.scan_refused(),
+            Some(call) => self.oracles.operation_refused(stamp, group, index, &call),
             None => None,
         };
         self.ledger.violate_if(violation);

@@ -1,4 +1,4 @@
-//! All operations of a transaction, as one enum.
+//! What an operation of a transaction does to its key.
 
 use crate::expiry::Ttl;
 use bytes::Bytes;
@@ -8,38 +8,42 @@ use serde::{Deserialize, Serialize};
 /// how long one log entry can occupy its group.
 const REWRITE_WEIGHT: usize = 64 << 10;
 
-/// What an operation does to its key. [`crate::OpKind`] specifies the variants that it has too. The
-/// others are the *extended* operations, which a store may lack. A server refuses those from
-/// `Require` to `Clear` if they have a condition.
+/// What an operation does. An operation that writes a value keeps the flags and the time to live of
+/// the key, except for `Set`. A new key has flags 0 and no time to live.
 ///
-/// Logs contain the position of a variant, so a new one goes last.
+/// The variants from `Require` on are the *extended* operations, which a store may lack. Logs
+/// contain the position of a variant, so a new one goes last.
 #[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
-pub enum Action {
+pub enum OpKind {
+    /// Changes nothing.
     Read,
-    Set {
-        value: Bytes,
-        flags: u32,
-        ttl: Ttl,
-    },
+    /// Replaces the value, the flags and the time to live. With `Ttl::Millis(0)`, equal to
+    /// `Delete`.
+    Set { value: Bytes, flags: u32, ttl: Ttl },
+    /// Adds bytes at the end of the value. An absent key counts as empty.
     Append(Bytes),
+    /// Adds bytes at the start of the value. An absent key counts as empty.
     Prepend(Bytes),
+    /// Deletes the key. An absent key does not change.
     Delete,
+    /// Replaces only the time to live. With `Ttl::Millis(0)`, equal to `Delete`. The key does not
+    /// change if it is absent, with `Ttl::Keep`, or with `Ttl::Never` if it has no time to live.
     Touch(Ttl),
+    /// Adds to a signed 64-bit counter, as Redis does. An absent key counts as 0. The value must be
+    /// exactly the shortest decimal form of an `i64`: no spaces, `+`, leading zeros or `-0`.
     Incr(i64),
+    /// Adds to an unsigned 64-bit counter and wraps around, as memcached does. An absent key counts
+    /// as 0. The value must be the decimal digits of a `u64`; leading zeros, one leading `+` and
+    /// ASCII whitespace at either end are allowed. The new value is the shortest decimal form.
     IncrUnsigned(u64),
+    /// Like `IncrUnsigned`, but subtracts, and stops at 0.
     DecrUnsigned(u64),
     /// Changes nothing. Unless the test holds, this operation and the `next` ones after it end with
     /// `ConditionFailed`. A `Require` among them tests nothing.
-    Require {
-        test: Requirement,
-        next: u32,
-    },
+    Require { test: Requirement, next: u32 },
     /// Overwrites the value from this offset on. A shorter value, or an absent key, is first filled
     /// with zeros up to the offset. The key keeps its flags and its time to live.
-    SetRange {
-        offset: u32,
-        bytes: Bytes,
-    },
+    SetRange { offset: u32, bytes: Bytes },
     /// Replaces the value with its [sum](crate::decimal_sum) with this number. An absent key counts
     /// as 0. The key keeps its flags and its time to live.
     AddDecimal(Bytes),
@@ -56,9 +60,8 @@ pub enum Action {
     },
 }
 
-/// What [`Action::Require`] demands of its key.
+/// What [`OpKind::Require`] requires of its key.
 #[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
-#[doc(hidden)]
 pub enum Requirement {
     Absent,
     Present,
@@ -73,13 +76,16 @@ pub enum Requirement {
 }
 
 impl Requirement {
+    /// The key exists and has a TTL.
     pub const EXPIRES: Requirement = Requirement::TtlBelow(u64::MAX);
+    /// The key exists and has no TTL.
     pub const NEVER_EXPIRES: Requirement = Requirement::TtlAbove(u64::MAX);
 }
 
-impl Action {
+impl OpKind {
+    /// Whether a store may lack this operation.
     pub fn is_extended(&self) -> bool {
-        use Action::*;
+        use OpKind::*;
         match self {
             Read | Set { .. } | Append(_) | Prepend(_) | Delete | Touch(_) => false,
             Incr(_) | IncrUnsigned(_) | DecrUnsigned(_) => false,
@@ -88,13 +94,13 @@ impl Action {
     }
 
     /// Sets a value without flags or a time to live.
-    pub fn set(value: impl Into<Bytes>) -> Action {
-        Action::Set { value: value.into(), flags: 0, ttl: Ttl::Never }
+    pub fn set(value: impl Into<Bytes>) -> OpKind {
+        OpKind::Set { value: value.into(), flags: 0, ttl: Ttl::Never }
     }
 
     /// The bytes that count against [`crate::MAX_VALUE`], if the operation contains any.
     pub fn value(&self) -> Option<&Bytes> {
-        use {Action::*, Requirement::*};
+        use {OpKind::*, Requirement::*};
         match self {
             Set { value, .. } | Append(value) | Prepend(value) => Some(value),
             SetRange { bytes: value, .. } | AddDecimal(value) => Some(value),
@@ -106,12 +112,12 @@ impl Action {
 
     /// The most zeros that the operation can add to a value.
     pub fn padding(&self) -> usize {
-        if let Action::SetRange { offset, .. } = *self { offset as usize } else { 0 }
+        if let OpKind::SetRange { offset, .. } = *self { offset as usize } else { 0 }
     }
 
     /// The size of the value, or of a long number in its place.
     pub(crate) fn content_bytes(&self) -> usize {
-        use {Action::*, Requirement::*};
+        use {OpKind::*, Requirement::*};
         match self {
             Require { test: TtlBelow(_) | TtlAbove(_), .. } | Clear { .. } => size_of::<u64>(),
             _ => self.value().map_or(0, Bytes::len),
@@ -120,7 +126,7 @@ impl Action {
 
     /// What the operation counts against [`crate::MAX_BATCH_BYTES`] besides its key and content.
     pub(crate) fn weight(&self) -> usize {
-        use Action::*;
+        use OpKind::*;
         match self {
             SetRange { .. } | CopyPrevious => REWRITE_WEIGHT.max(self.padding()),
             Read | Set { .. } | Append(_) | Prepend(_) | Delete | Touch(_) => 0,

@@ -4,8 +4,8 @@
 //! incarnation tells its revisions from those of its predecessor. It is 0 if no client has set it,
 //! and never changes after configuration 0.
 //!
-//! The types of commands and answers are released, and cannot grow. So the number travels as the
-//! servers of group 0, which cannot join. This file is the only one that knows that form.
+//! In logs and messages, the number is stored as the servers of group 0, which cannot join. This
+//! file is the only one that knows that form.
 
 use crate::shardmaster::operation::{MasterCommand, MasterQuery};
 use crate::shardmaster::types::{ConfigNum, GroupId, ShardConfig};
