@@ -9,100 +9,76 @@
 //! | `bug!(self, Name => let index = index.next());` | replaces the correct value of a variable |
 //! | `is_current \|\| bug!(self, Name)` | is true |
 //!
+//! These forms read `self.config.bug`. Code without a configuration asks the [`labrpc::Tuning`] of
+//! its node instead: `bug!(in tuning, Name)`.
+//!
 //! A bug that needs more than one line calls a function in its lab's `bugs` folder.
 //! `cargo xtask strip-bugs` writes a copy of the labs without any of them.
 //!
 //! Without the feature `zoo`, `bug!` is the constant `false` and the compiler removes the branch.
 
-/// Declares the enum `Bug` of a lab, its lists of bugs, and its macro `bug!`.
+/// Declares a constant of [`Bug`](crate::Bug) for each row, and the list `ROWS`. In each row,
 ///
-/// The first argument is always `($)`, because a macro cannot write a `$` itself. The second is the
-/// module of the lab. The lists follow. Each has a name, and one row for each bug. A row that lacks
-/// a field does not compile. In each row,
-///
+/// * `suite` is the suite that finds the bug;
 /// * `difficulty` is an estimate from before the bug existed. If the estimate was made later,
 ///   `(Easy, because "...")` gives the reason;
 /// * `directed` names the scenario that is made for the bug, and the check that reports the bug
-///   there first; `none` if no scenario of this suite can show the bug.
+///   there first. A bug without one measures whether the swarms reach its situation.
 macro_rules! bugs {
-    (($d:tt) $lab:ident $($list:ident $($(#[doc = $doc:expr])+ $name:ident = $label:literal {
+    ($($(#[doc = $doc:expr])+ $name:ident = $label:literal {
+        suite: $suite:literal,
         layer: $layer:ident,
         difficulty: $difficulty:tt,
         rule: $rule:literal,
-        directed: $directed:tt,
-    })+);+) => {
-        /// A bug that can be planted.
-        #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, serde::Serialize, serde::Deserialize)]
-        #[serde(rename_all = "kebab-case")]
-        pub enum Bug {
-            $($($(#[doc = $doc])+ $name,)+)+
+        $(directed: $directed:expr,)?
+    })+) => {
+        #[allow(non_upper_case_globals, reason = "the bugs are alternatives, like variants")]
+        impl $crate::Bug {
+            $($(#[doc = $doc])+ pub const $name: $crate::Bug = $crate::Bug::new($label);)+
         }
 
-        impl Bug {
-            $(
-                /// The bugs of one list, in the order of their rows.
-                pub const $list: &'static [Bug] = &[$(Bug::$name),+];
-            )+
-
-            /// The name on the command line and in plans.
-            pub const fn name(self) -> &'static str {
-                match self { $($(Bug::$name => $label),+),+ }
-            }
-
-            /// Says what is wrong, in one or two sentences.
-            pub fn about(self) -> &'static str {
-                match self { $($(Bug::$name => concat!($($doc),+).trim()),+),+ }
-            }
-
-            /// Returns these bugs as the laboratory lists them. Without the feature `zoo`, there
-            /// are none.
+        pub(crate) const ROWS: &[$crate::bugs::BugRow] = &[$($crate::bugs::BugRow {
+            bug: $crate::Bug::$name,
+            suite: $suite,
+            directed: &[$($directed)?],
             #[cfg(feature = "sim")]
-            pub(crate) fn cards(bugs: &[Bug]) -> Vec<sim_model::system::BugInfo> {
-                let planted = if cfg!(feature = "zoo") { bugs } else { &[] };
-                planted.iter().map(|bug| bug.card()).collect()
-            }
-
+            about: concat!($($doc),+),
             #[cfg(feature = "sim")]
-            fn card(self) -> sim_model::system::BugInfo {
-                let (classification, directed) = match self {
-                    $($(Bug::$name => (
-                        $crate::bug_macros::classification!($layer, $difficulty, $rule),
-                        $crate::bug_macros::directed!($directed),
-                    )),+),+
-                };
-                let name = self.name();
-                let about = self.about();
-                sim_model::system::BugInfo { name, about, directed, classification: Some(classification) }
-            }
-        }
-
-        /// Plants a bug if the configuration of `owner` selects it: see [`crate::bug_macros`].
-        /// Without a name, it is true for any bug. For a name with a path, see [`crate::bugs`].
-        #[allow(unused_macro_rules, reason = "not every lab needs each form")]
-        macro_rules! bug {
-            ($d owner:expr, $d ($d bug:ident)::+ => let $d value:ident = $d wrong:expr) => {
-                let $d value = if bug!($d owner, $d ($d bug)::+) { $d wrong } else { $d value };
-            };
-            ($d owner:expr, $d ($d bug:ident)::+ => $d wrong:expr) => {
-                if bug!($d owner, $d ($d bug)::+) {
-                    $d wrong;
-                }
-            };
-            ($d tuning:expr, $d kind:ident :: $d bug:ident) => {
-                $crate::bugs::bug!($d tuning, $d kind :: $d bug)
-            };
-            ($d owner:expr, $d bug:ident) => {
-                cfg!(feature = "zoo")
-                    && $d owner.config.bug == Some($crate::$lab::bugs::Bug::$d bug)
-            };
-            ($d owner:expr) => {
-                cfg!(feature = "zoo") && $d owner.config.bug.is_some()
-            };
-        }
-        pub(crate) use bug;
+            classification: $crate::bug_macros::classification!($layer, $difficulty, $rule),
+        }),+];
     };
 }
 pub(crate) use bugs;
+
+/// Plants a bug, in one of the forms above. Without a name, it is true for any bug.
+macro_rules! bug {
+    (in $tuning:expr, $bug:ident => let $value:ident = $wrong:expr) => {
+        let $value = if bug!(in $tuning, $bug) { $wrong } else { $value };
+    };
+    (in $tuning:expr, $bug:ident => $wrong:expr) => {
+        if bug!(in $tuning, $bug) {
+            $wrong;
+        }
+    };
+    (in $tuning:expr, $bug:ident) => {
+        cfg!(feature = "zoo") && $tuning.plants($crate::Bug::$bug.name())
+    };
+    ($owner:expr, $bug:ident => let $value:ident = $wrong:expr) => {
+        let $value = if bug!($owner, $bug) { $wrong } else { $value };
+    };
+    ($owner:expr, $bug:ident => $wrong:expr) => {
+        if bug!($owner, $bug) {
+            $wrong;
+        }
+    };
+    ($owner:expr, $bug:ident) => {
+        cfg!(feature = "zoo") && $owner.config.bug == Some($crate::Bug::$bug)
+    };
+    ($owner:expr) => {
+        cfg!(feature = "zoo") && $owner.config.bug.is_some()
+    };
+}
+pub(crate) use bug;
 
 #[cfg(feature = "sim")]
 macro_rules! classification {
@@ -119,15 +95,3 @@ macro_rules! classification {
 }
 #[cfg(feature = "sim")]
 pub(crate) use classification;
-
-#[cfg(feature = "sim")]
-macro_rules! directed {
-    (($scenario:literal, $check:literal)) => {
-        Some(($scenario, $check))
-    };
-    (none) => {
-        None
-    };
-}
-#[cfg(feature = "sim")]
-pub(crate) use directed;

@@ -52,7 +52,7 @@ mod bugs;
 mod compat;
 pub mod engine;
 mod gauge;
-pub use bugs::{BugId, NamedBug};
+pub use bugs::Bug;
 pub use kvraft::store::growth::adds_data;
 pub use procedure::ProcedureError;
 #[cfg(feature = "sim")]

@@ -1,15 +1,15 @@
 //! Bugs that need the rarer commands of Redis.
 
-named_bugs! {
+crate::bug_macros::bugs! {
     /// A renamed key gets the time to live of the key that it replaces.
-    RENAME_KEEPS_TARGET_TTL = "rename-keeps-target-ttl" {
+    RenameKeepsTargetTtl = "rename-keeps-target-ttl" {
         suite: "kvraft",
         layer: Service,
         difficulty: (Medium, because "one of the two keys must have a time to live"),
         rule: "a renamed key expires when it would have under its old name",
     }
     /// A store that deletes many keys at once counts no change.
-    FLUSH_HIDDEN_FROM_WATCHERS = "flush-hidden-from-watchers" {
+    FlushHiddenFromWatchers = "flush-hidden-from-watchers" {
         suite: "shardkv",
         layer: Service,
         difficulty: (Medium, because "the store must have more keys than it lists"),

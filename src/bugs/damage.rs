@@ -1,9 +1,9 @@
 //! Bugs that need damage to a leader, during a transfer or a repair, or while peers lag.
 
-named_bugs! {
+crate::bug_macros::bugs! {
     /// A server replaces its damaged state with any checkpoint of its group, even with one that
     /// ends before its own log begins.
-    REPAIR_FROM_LAGGING_PEER = "repair-from-lagging-peer" {
+    RepairFromLaggingPeer = "repair-from-lagging-peer" {
         suite: "kvraft",
         layer: Service,
         difficulty: (Medium, because "the peer that answers must lag behind the damaged server"),
@@ -11,21 +11,21 @@ named_bugs! {
     }
     /// A server takes a damaged page for the end of a table while it sends a snapshot. The receiver
     /// gets a state without the remaining rows.
-    DAMAGED_SNAPSHOT_SENT = "damaged-snapshot-sent" {
+    DamagedSnapshotSent = "damaged-snapshot-sent" {
         suite: "kvraft",
         layer: Service,
         difficulty: (Hard, because "a leader must first meet the damage when a follower lags"),
         rule: "§7: a snapshot is the state after its last entry",
     }
     /// A node of a ring takes an old copy of its files for an empty disk, and continues.
-    OLD_COPY_TRUSTED = "old-copy-trusted" {
+    OldCopyTrusted = "old-copy-trusted" {
         suite: "ring",
         layer: Ring,
         difficulty: (Medium, because "a key must be deleted and collected after the copy"),
         rule: "this program: no replaced value outlives its tombstone",
     }
     /// A node of a ring that joins again still accepts its files from before it has left.
-    REJOIN_KEEPS_STAMP = "rejoin-keeps-stamp" {
+    RejoinKeepsStamp = "rejoin-keeps-stamp" {
         suite: "ring",
         layer: Ring,
         difficulty: (Hard, because "a key must be collected while the node is away"),

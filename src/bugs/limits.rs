@@ -1,16 +1,16 @@
 //! Bugs that need a size that crosses a limit.
 
-named_bugs! {
+crate::bug_macros::bugs! {
     /// The disk engine overwrites the pieces of the head, and keeps the last pieces of a longer
     /// head.
-    OLD_HEAD_PIECES_STAY = "old-head-pieces-stay" {
+    OldHeadPiecesStay = "old-head-pieces-stay" {
         suite: "kvraft",
         layer: Snapshot,
         difficulty: (Medium, because "the head must shrink by a whole piece"),
         rule: "a checkpoint replaces the whole head",
     }
     /// A full page of changes claims to include the first change that did not fit.
-    FULL_PAGE_SKIPS_CHANGE = "full-page-skips-change" {
+    FullPageSkipsChange = "full-page-skips-change" {
         suite: "kvraft",
         layer: Service,
         difficulty: (Medium, because "a watcher must lag by more than a page"),
@@ -18,21 +18,21 @@ named_bugs! {
     }
     /// A scan merges the pages of all shards, even after the last key of a page that ended at its
     /// limit of bytes.
-    SHORT_PAGE_MERGED = "short-page-merged" {
+    ShortPageMerged = "short-page-merged" {
         suite: "shardkv",
         layer: Shards,
         difficulty: (Medium, because "the bytes of one shard must fill its page"),
         rule: "a page of a scan has no gap",
     }
     /// Anti-entropy leaves out the first child when it descends into a range with many keys.
-    MERKLE_CHILD_SKIPPED = "merkle-child-skipped" {
+    MerkleChildSkipped = "merkle-child-skipped" {
         suite: "ring",
         layer: Ring,
         difficulty: (Medium, because "two homes must share more keys than fit into a list"),
         rule: "anti-entropy finds each key in which two homes differ",
     }
     /// A node stops its search for hints when its window is full, and never continues it.
-    HANDOFF_ENDS_WITH_WINDOW = "handoff-ends-with-window" {
+    HandoffEndsWithWindow = "handoff-ends-with-window" {
         suite: "ring",
         layer: Ring,
         difficulty: (Medium, because "a node must have more hints than its window holds"),

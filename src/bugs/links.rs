@@ -1,9 +1,9 @@
 //! Bugs that need a narrow link.
 
-named_bugs! {
+crate::bug_macros::bugs! {
     /// A leader limits an AppendEntries only by the largest possible message. Its heartbeats wait
     /// behind the entries for a follower that catches up.
-    BACKLOG_IN_ONE_MESSAGE = "backlog-in-one-message" {
+    BacklogInOneMessage = "backlog-in-one-message" {
         suite: "kvraft",
         layer: Replication,
         difficulty: (Medium, because "one message must take longer than an election timeout"),
@@ -11,7 +11,7 @@ named_bugs! {
     }
     /// A leader counts the timeout of a snapshot from its first chunk, not from the last reply. A
     /// slow transfer starts again with each newer snapshot.
-    TRANSFER_TIMED_FROM_START = "transfer-timed-from-start" {
+    TransferTimedFromStart = "transfer-timed-from-start" {
         suite: "raft",
         layer: Snapshot,
         difficulty: (Medium, because "a transfer must be slow while clients keep writing"),

@@ -1,65 +1,65 @@
 //! Bugs that need a pipeline of Redis or memcached. The package `protocols` cannot import this one,
 //! so it repeats the names of its bugs.
 
-named_bugs! {
+crate::bug_macros::bugs! {
     /// A connection of Redis replies to a command without keys before the commands in progress.
-    REPLY_OVERTAKES_PIPELINE = "reply-overtakes-pipeline" {
+    ReplyOvertakesPipeline = "reply-overtakes-pipeline" {
         suite: "kvraft",
         layer: Service,
         difficulty: (Easy, because "the command must arrive together with an earlier one"),
         rule: "replies have the order of their commands",
     }
     /// A connection of Redis forgets the start of a request whose end has not arrived.
-    PARTIAL_REQUEST_FORGOTTEN = "partial-request-forgotten" {
+    PartialRequestForgotten = "partial-request-forgotten" {
         suite: "kvraft",
         layer: Service,
         difficulty: (Easy, because "the request must arrive in pieces"),
         rule: "a request means the same however its bytes are split",
     }
     /// A command with keys in several shards returns its results in the order of the shards.
-    SPLIT_RESULTS_BY_SHARD = "split-results-by-shard" {
+    SplitResultsByShard = "split-results-by-shard" {
         suite: "shardkv",
         layer: Service,
         difficulty: (Medium, because "the keys must have different shards and values"),
         rule: "the results of a command have the order of its keys",
     }
     /// A `WATCH` replaces the keys of earlier ones, so `EXEC` misses their changes.
-    WATCH_FORGETS_EARLIER_KEYS = "watch-forgets-earlier-keys" {
+    WatchForgetsEarlierKeys = "watch-forgets-earlier-keys" {
         suite: "kvraft",
         layer: Service,
         difficulty: (Medium, because "a transaction must follow two different `WATCH` commands"),
         rule: "`EXEC` aborts if a watched key has changed",
     }
     /// `DISCARD` keeps the watched keys, so they can abort the next transaction.
-    DISCARD_KEEPS_WATCH = "discard-keeps-watch" {
+    DiscardKeepsWatch = "discard-keeps-watch" {
         suite: "kvraft",
         layer: Service,
         difficulty: (Medium, because "a transaction must follow a discarded one with `WATCH`"),
         rule: "`EXEC` aborts only if a watched key has changed",
     }
     /// `EXEC` runs without the guards of a `WATCH` that has failed.
-    FAILED_WATCH_IGNORED = "failed-watch-ignored" {
+    FailedWatchIgnored = "failed-watch-ignored" {
         suite: "shardkv",
         layer: Service,
         difficulty: (Medium, because "a `WATCH` must fail, and its transaction must not"),
         rule: "`EXEC` aborts if a watched key may have changed",
     }
     /// A `SCAN` ends at the first page in which no key matches the pattern.
-    SCAN_ENDS_WITHOUT_MATCH = "scan-ends-without-match" {
+    ScanEndsWithoutMatch = "scan-ends-without-match" {
         suite: "shardkv",
         layer: Service,
         difficulty: (Medium, because "the pattern must reject a whole page before the last"),
         rule: "a whole scan returns each key that existed throughout",
     }
     /// A connection of memcached replies to the latest of the commands in progress first.
-    MEMCACHED_REPLIES_REVERSED = "memcached-replies-reversed" {
+    MemcachedRepliesReversed = "memcached-replies-reversed" {
         suite: "kvraft",
         layer: Service,
         difficulty: (Easy, because "two commands must arrive together"),
         rule: "replies have the order of their commands",
     }
     /// A store answers the reads of a batch before it executes the writes.
-    BATCH_READS_OLD_STATE = "batch-reads-old-state" {
+    BatchReadsOldState = "batch-reads-old-state" {
         suite: "shardkv",
         layer: Service,
         difficulty: (Medium, because "a batch must write a key and then read it"),

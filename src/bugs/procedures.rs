@@ -1,85 +1,85 @@
 //! Bugs in the procedures of a sharded cluster.
 
-named_bugs! {
+crate::bug_macros::bugs! {
     /// A backup accepts a checkpoint that is older than the start of the backup.
-    BACKUP_FROM_ANY_CHECKPOINT = "backup-from-any-checkpoint" {
+    BackupFromAnyCheckpoint = "backup-from-any-checkpoint" {
         suite: "shardkv",
         layer: Shards,
         difficulty: (Easy, because "a server only needs an earlier checkpoint"),
         rule: "this program: a backup has each acknowledged write",
     }
     /// A restore omits the last shard of each part of the backup.
-    RESTORE_SKIPS_LAST_SHARD = "restore-skips-last-shard" {
+    RestoreSkipsLastShard = "restore-skips-last-shard" {
         suite: "shardkv",
         layer: Shards,
         difficulty: (Easy, because "each restore shows it"),
         rule: "this program: a command that succeeds has done what it says",
     }
     /// A change of members reports success as soon as the leader has started a step.
-    MEMBERS_DONE_WHEN_STARTED = "members-done-when-started" {
+    MembersDoneWhenStarted = "members-done-when-started" {
         suite: "shardkv",
         layer: Shards,
         difficulty: (Easy, because "most changes have several steps"),
         rule: "this program: a command that succeeds has done what it says",
     }
     /// A shard counts as moved as soon as its new owner has adopted the configuration.
-    SHARD_ARRIVES_WITH_CONFIG = "shard-arrives-with-config" {
+    ShardArrivesWithConfig = "shard-arrives-with-config" {
         suite: "shardkv",
         layer: Shards,
         difficulty: (Medium, because "the command must look during the transfer"),
         rule: "this program: a command that succeeds has done what it says",
     }
     /// A rollout begins the last stage although a node has not confirmed the one before.
-    ROLLOUT_SKIPS_SILENT_NODE = "rollout-skips-silent-node" {
+    RolloutSkipsSilentNode = "rollout-skips-silent-node" {
         suite: "shardkv",
         layer: Shards,
         difficulty: (Medium, because "a node must fail between two stages"),
         rule: "this program: a command that succeeds has done what it says",
     }
     /// A watch continues at the latest revision of a shard, even after a short page.
-    WATCH_SKIPS_TO_LATEST = "watch-skips-to-latest" {
+    WatchSkipsToLatest = "watch-skips-to-latest" {
         suite: "shardkv",
         layer: Shards,
         difficulty: (Medium, because "the changes of a shard must fill a page"),
         rule: "this program: a watcher gets each change",
     }
     /// A stream reports progress after some time without a change, even if no shard answers.
-    PROGRESS_WITHOUT_ANSWER = "progress-without-answer" {
+    ProgressWithoutAnswer = "progress-without-answer" {
         suite: "shardkv",
         layer: Shards,
         difficulty: (Medium, because "a gateway must lose a group that clients reach"),
         rule: "this program: a client is told only what is true",
     }
     /// A watch continues with the changes that its client has kept, even if they begin later.
-    SHARED_WATCH_IGNORES_GAP = "shared-watch-ignores-gap" {
+    SharedWatchIgnoresGap = "shared-watch-ignores-gap" {
         suite: "shardkv",
         layer: Shards,
         difficulty: (Medium, because "a watcher must fall behind the others"),
         rule: "this program: a watcher gets each change",
     }
     /// A leader changes the voters if they have replied within an election timeout.
-    EARLIER_REPLY_COUNTS_AS_ALIVE = "earlier-reply-counts-as-alive" {
+    EarlierReplyCountsAsAlive = "earlier-reply-counts-as-alive" {
         suite: "shardkv",
         layer: Shards,
         difficulty: (Hard, because "a server must stop just before the change"),
         rule: "thesis 4.2.1",
     }
     /// A recovery saves the snapshot of a survivor, without the entries after it.
-    RECOVERY_IGNORES_LOG = "recovery-ignores-log" {
+    RecoveryIgnoresLog = "recovery-ignores-log" {
         suite: "shardkv",
         layer: Shards,
         difficulty: (Easy, because "a snapshot is seldom current"),
         rule: "this program: a recovery saves all that a survivor has",
     }
     /// `restore --rest-from` keeps the copy of an outdated survivor, although the backup is newer.
-    SURVIVOR_BEATS_NEWER_BACKUP = "survivor-beats-newer-backup" {
+    SurvivorBeatsNewerBackup = "survivor-beats-newer-backup" {
         suite: "shardkv",
         layer: Shards,
         difficulty: (Medium, because "the survivor must have been down since before a backup"),
         rule: "this program: a restore uses the newer copy of each shard",
     }
     /// A stream waits for a shard that does not answer, and tells its watcher nothing.
-    SILENT_SHARD_AWAITED = "silent-shard-awaited" {
+    SilentShardAwaited = "silent-shard-awaited" {
         suite: "shardkv",
         layer: Shards,
         difficulty: (Medium, because "a gateway must lose a leader that clients reach"),

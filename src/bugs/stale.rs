@@ -1,8 +1,8 @@
 //! Bugs that need a message that arrives after the event that makes it stale.
 
-named_bugs! {
+crate::bug_macros::bugs! {
     /// A leader confirms a read with the replies to heartbeats that it sent before the read began.
-    EARLIER_ROUND_CONFIRMS = "earlier-round-confirms" {
+    EarlierRoundConfirms = "earlier-round-confirms" {
         suite: "raft",
         layer: Replication,
         difficulty: (Easy, because "nearly every read breaks the rule, although few are stale"),
@@ -10,7 +10,7 @@ named_bugs! {
     }
     /// A follower numbers its requests for a read index from the start in each boot. So it accepts
     /// a reply to a request from before its restart.
-    READ_NUMBERS_RESTART = "read-numbers-restart" {
+    ReadNumbersRestart = "read-numbers-restart" {
         suite: "kvraft",
         layer: Replication,
         difficulty: (Medium, because "the reply must outlast a restart and find its number in use"),
@@ -18,7 +18,7 @@ named_bugs! {
     }
     /// A coordinator numbers its reads and writes from the start in each boot. So a reply from
     /// before its restart counts for another key.
-    CALL_IDS_RESTART = "call-ids-restart" {
+    CallIdsRestart = "call-ids-restart" {
         suite: "ring",
         layer: Ring,
         difficulty: (Medium, because "the reply must outlast a restart and find its number in use"),
@@ -26,7 +26,7 @@ named_bugs! {
     }
     /// A node forgets a key at the end of a collection without checking that its object is still
     /// the tombstone. A late request then removes a later write.
-    LATE_REAP_REMOVES_WRITE = "late-reap-removes-write" {
+    LateReapRemovesWrite = "late-reap-removes-write" {
         suite: "ring",
         layer: Ring,
         difficulty: (Medium, because "the request must outlast a write of the same key"),
@@ -34,7 +34,7 @@ named_bugs! {
     }
     /// A node takes the acknowledgement of an earlier hint for that of the current one, and forgets
     /// the later write.
-    LATE_ACK_ENDS_HANDOFF = "late-ack-ends-handoff" {
+    LateAckEndsHandoff = "late-ack-ends-handoff" {
         suite: "ring",
         layer: Ring,
         difficulty: (Medium, because "the reply must outlast a write of the same key"),

@@ -1,9 +1,9 @@
 //! Bugs that stop the work of a service, and violate no check of safety.
 
-named_bugs! {
+crate::bug_macros::bugs! {
     /// A leader is deposed while its read barrier is in the log, and waits for this barrier
     /// forever. When the server leads again, it answers no read.
-    LOST_BARRIER_BLOCKS_READS = "lost-barrier-blocks-reads" {
+    LostBarrierBlocksReads = "lost-barrier-blocks-reads" {
         suite: "shardkv",
         layer: Service,
         difficulty: (Medium, because "only a run that demands its work sees that reads stop"),
@@ -11,7 +11,7 @@ named_bugs! {
     }
     /// A read that fails keeps its place among the waiting reads. After enough failures, the server
     /// refuses all reads as busy.
-    REFUSED_READS_KEEP_PLACES = "refused-reads-keep-places" {
+    RefusedReadsKeepPlaces = "refused-reads-keep-places" {
         suite: "kvraft",
         layer: Service,
         difficulty: (Medium, because "only a run that demands its work sees that reads stop"),

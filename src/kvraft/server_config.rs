@@ -22,12 +22,10 @@ pub struct KvConfig {
 }
 
 impl KvConfig {
-    /// Plants a bug in the service, and also in Raft if the mistake is made there.
+    /// Plants a bug in every layer of the server.
     pub fn plant(&mut self, bug: Option<Bug>) {
+        self.raft.bug = bug;
         self.service.bug = bug;
-        if let Some(bug) = bug.and_then(Bug::in_raft) {
-            self.raft.bug = Some(bug);
-        }
     }
 }
 

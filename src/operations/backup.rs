@@ -228,11 +228,8 @@ impl SavedGroup<'_> {
         if !status.owned.iter().any(|shard| wanted.contains(shard)) {
             return Ok(BTreeMap::new());
         }
-        let index = if bug!(client.env().tuning(), procedures::BACKUP_FROM_ANY_CHECKPOINT) {
-            Index(0)
-        } else {
-            index
-        };
+        let index =
+            if bug!(in client.env().tuning(), BackupFromAnyCheckpoint) { Index(0) } else { index };
         let mut download = Download::new(client.env(), servers, index, patience);
         let start = writer.position();
         let mut decoder = Decoder::default();

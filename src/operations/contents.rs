@@ -96,8 +96,7 @@ async fn write_keys(
         let ops = by_shard.entry(shard_of(&key, shards)).or_default();
         ops.push(TxnOp::new(key, OpKind::Set { value, flags, ttl }));
     }
-    let count = by_shard.len()
-        - if bug!(env.tuning(), procedures::RESTORE_SKIPS_LAST_SHARD) { 1 } else { 0 };
+    let count = by_shard.len() - if bug!(in env.tuning(), RestoreSkipsLastShard) { 1 } else { 0 };
     for ops in by_shard.into_values().take(count) {
         write_what_fits(env, clerk, &ops).await?;
     }

@@ -251,7 +251,7 @@ impl ClusterProcedures<'_> {
         }
         let has_adopted = || holdings.steps().all(|(_, (adopted, _))| adopted >= num);
         if missing.is_empty()
-            || bug!(self.env().tuning(), procedures::SHARD_ARRIVES_WITH_CONFIG) && has_adopted()
+            || bug!(in self.env().tuning(), ShardArrivesWithConfig) && has_adopted()
         {
             return None;
         }

@@ -93,7 +93,7 @@ impl Inventory {
                 None => &mut choice.missing,
                 Some(None) => &mut choice.unknown,
                 Some(Some((own, other)))
-                    if own >= other || bug!(tuning, procedures::SURVIVOR_BEATS_NEWER_BACKUP) =>
+                    if own >= other || bug!(in tuning, SurvivorBeatsNewerBackup) =>
                 {
                     &mut choice.first
                 }

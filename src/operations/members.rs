@@ -134,8 +134,7 @@ impl ClusterProcedures<'_> {
                 }
                 match self.0.request_step(current, voters, ADMIN_TIMEOUT).await {
                     Some(MembershipChangeReply::Done) => return Ok(()),
-                    Some(MembershipChangeReply::Started)
-                        if bug!(env.tuning(), procedures::MEMBERS_DONE_WHEN_STARTED) =>
+                    Some(MembershipChangeReply::Started) if bug!(in env.tuning(), MembersDoneWhenStarted) =>
                     {
                         return Ok(());
                     }

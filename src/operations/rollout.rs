@@ -52,8 +52,7 @@ pub async fn advance_rollout(env: &Env, peers: &impl RolloutPeers) -> Vec<NodeId
         stage = match stage {
             RolloutStage::Mixed if missing.is_empty() => RolloutStage::Fenced,
             RolloutStage::Fenced
-                if missing.is_empty()
-                    || bug!(env.tuning(), procedures::ROLLOUT_SKIPS_SILENT_NODE) =>
+                if missing.is_empty() || bug!(in env.tuning(), RolloutSkipsSilentNode) =>
             {
                 RolloutStage::Complete
             }

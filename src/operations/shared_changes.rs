@@ -164,7 +164,7 @@ impl ShardTail {
 
     fn page(&self, after: u64, prefix: &[u8], env: &Env) -> Option<DatedPage> {
         let asked_at = self.asked_at?;
-        if after < self.base && !bug!(env.tuning(), procedures::SHARED_WATCH_IGNORES_GAP) {
+        if after < self.base && !bug!(in env.tuning(), SharedWatchIgnoresGap) {
             return None;
         }
         let first = self.changes.partition_point(|change| change.revision <= after);

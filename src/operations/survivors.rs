@@ -82,9 +82,7 @@ impl ClusterProcedures<'_> {
             let checkpoint = MemoryEngine::load(label, &stream).ok()?.checkpoint().ok()?;
             (Replica::open(Default::default(), settings, &checkpoint).ok()?, last)
         };
-        while prev.index < ends.last.index
-            && !bug!(self.env().tuning(), procedures::RECOVERY_IGNORES_LOG)
-        {
+        while prev.index < ends.last.index && !bug!(in self.env().tuning(), RecoveryIgnoresLog) {
             let entries = self.read_log(server, Some(prev)).await?.entries;
             prev = entries.last()?.id;
             for Entry { id, payload } in entries {

@@ -134,13 +134,12 @@ impl ChangeFeed {
         let turns = shards.div_ceil(MAX_POLLERS) as u32 - 1;
         let due = start + pace.progress;
         let tuning = self.env.tuning();
-        let silence = if bug!(tuning, procedures::SILENT_SHARD_AWAITED)
-            || bug!(tuning, procedures::PROGRESS_WITHOUT_ANSWER)
-        {
-            Duration::from_secs(3_600)
-        } else {
-            pace.silence + TURN * turns
-        };
+        let silence =
+            if bug!(in tuning, SilentShardAwaited) || bug!(in tuning, ProgressWithoutAnswer) {
+                Duration::from_secs(3_600)
+            } else {
+                pace.silence + TURN * turns
+            };
         loop {
             if let Some(event) = self.next_in_page() {
                 return Ok(FeedItem::Change(event));
@@ -149,7 +148,7 @@ impl ChangeFeed {
             let contacts = || self.contacts.values();
             if now >= due
                 && (contacts().all(|it| it.complete_at >= start)
-                    || bug!(tuning, procedures::PROGRESS_WITHOUT_ANSWER))
+                    || bug!(in tuning, ProgressWithoutAnswer))
             {
                 return Ok(FeedItem::Progress);
             }
@@ -267,7 +266,7 @@ impl ShardPoller {
             if page.until > *after && page.until < page.latest {
                 self.requests = 0;
             }
-            *after = if bug!(self.env.tuning(), procedures::WATCH_SKIPS_TO_LATEST) {
+            *after = if bug!(in self.env.tuning(), WatchSkipsToLatest) {
                 page.latest
             } else {
                 page.until

@@ -197,7 +197,7 @@ pub mod storage;
 pub mod types;
 mod writes;
 
-pub use bugs::Bug;
+pub use crate::bugs::Bug;
 pub use config::{Config, Drift, MAX_COMMAND};
 pub use core::{Input, Raft, View};
 pub use driver::mailbox::ReplyFuture;

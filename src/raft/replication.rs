@@ -75,7 +75,7 @@ impl Raft {
         };
         let prev_log = source.id_at(next_index.prev()).expect("the log has no gap");
         let bytes = self.append_bytes(peer); // Extension: catch_up.
-        bug!(self.tuning, links::BACKLOG_IN_ONE_MESSAGE => let bytes = MAX_COMMAND);
+        bug!(in self.tuning, BacklogInOneMessage => let bytes = MAX_COMMAND);
         let entries = source.slice(next_index, count, bytes);
         // Extension: repair. These two values let a follower notice that it has lost entries.
         let match_index = self.leader.match_index(peer);

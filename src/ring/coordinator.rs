@@ -149,7 +149,7 @@ impl RingNode {
 
     /// Begins a call without any answers, under a new id.
     fn start_call(&mut self, mut call: Box<QuorumCall>) {
-        let id = if bug!(self.tuning, stale::CALL_IDS_RESTART) {
+        let id = if bug!(in self.tuning, CallIdsRestart) {
             self.new_id() - self.first_id
         } else {
             self.new_id()

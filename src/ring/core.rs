@@ -260,7 +260,7 @@ impl RingNode {
             self.next_round = self.now + self.config.round;
             // A write that is still arriving needs its ticket.
             let overtime = LONGEST_DELAY * u32::from(!self.receiving_from.is_empty());
-            if !bug!(self.tuning, space::EXPIRED_TICKETS_STAY) {
+            if !bug!(in self.tuning, ExpiredTicketsStay) {
                 self.tickets.retain(|_, expires| *expires + overtime > self.now);
             }
             self.watch_links();
@@ -400,7 +400,7 @@ impl RingNode {
         }
         match reason {
             StoreReason::Write(id) => self.acknowledge(from, id, &key),
-            StoreReason::Handoff if bug!(self.tuning, pairs::HANDOFF_ACKED_FROM_MEMORY) => {
+            StoreReason::Handoff if bug!(in self.tuning, HandoffAckedFromMemory) => {
                 self.send(from, RingMessage::HandedOff { digest: object.digest(&key), key });
             }
             StoreReason::Handoff => {
@@ -413,7 +413,7 @@ impl RingNode {
 
     pub(super) fn acknowledge(&mut self, coordinator: NodeId, id: u64, key: &[u8]) {
         self.loads.count_request(key);
-        if bug!(self, AckBeforeDurable) {
+        if bug!(self, RingAckBeforeDurable) {
             self.send(coordinator, RingMessage::Stored { id });
         } else {
             self.send_when_durable(coordinator, RingMessage::Stored { id });
@@ -444,7 +444,7 @@ impl RingNode {
     pub(super) fn put(&mut self, key: &Bytes, object: Object, epoch: Option<u64>) {
         let homes = self.view.homes(key);
         let is_hint = !homes.contains(self.config.me);
-        if !(bug!(self.tuning, pairs::HINT_NOT_LOGGED) && is_hint) {
+        if !(bug!(in self.tuning, HintNotLogged) && is_hint) {
             self.outbox.ready.records.push(StoreRecord::Put(key.clone(), object.clone()));
         }
         let after = object.values();

@@ -141,7 +141,7 @@ impl RingNode {
                 for (next, key, _) in self.store.summaries(cell, rest) {
                     // Keys with one position enter together, or the search could not pass them.
                     if previous.replace(next) != Some(next) && window.is_full() {
-                        if !bug!(self.tuning, limits::HANDOFF_ENDS_WITH_WINDOW) {
+                        if !bug!(in self.tuning, HandoffEndsWithWindow) {
                             window.search = Some(HandoffSearch { next, ..search });
                         }
                         return;
@@ -179,7 +179,7 @@ impl RingNode {
         let window = &self.handoffs;
         let is_removal = self.view.active_mover().is_some_and(|it| self.view.is_removed(it));
         // tidy: allow(imports): this `room` is the list of planted bugs, not the storage.
-        if is_removal || bug!(self.tuning, room::MOVE_WAITS_FOR_HINTS) {
+        if is_removal || bug!(in self.tuning, MoveWaitsForHints) {
             return window.has_all() && window.waiting.is_empty();
         }
         let is_copy = |key: &Bytes| self.view.homes(key).contains(self.config.me);

@@ -43,7 +43,7 @@ impl RingNode {
                 }
             }
             if bug!(self, HintDroppedAfterOneTry)
-                || (bug!(self.tuning, pairs::HINT_SKIPS_DEAD_HOMES)
+                || (bug!(in self.tuning, HintSkipsDeadHomes)
                     && self.handoffs.waiting[&key].iter().all(|home| self.is_dead(*home)))
             {
                 self.end_handoff(&key);
@@ -55,7 +55,7 @@ impl RingNode {
         // A home sends only the writes from before the move. A hint must arrive as it is now.
         if (self.view.homes(key).contains(self.config.me)
             || self.store.digest(key) == Some(digest)
-            || bug!(self.tuning, stale::LATE_ACK_ENDS_HANDOFF))
+            || bug!(in self.tuning, LateAckEndsHandoff))
             && let Some(waiting) = self.handoffs.waiting.get_mut(key)
         {
             let is_last = waiting[..] == [from];
@@ -164,7 +164,7 @@ impl RingNode {
                 self.announce(Member { target: row.virtual_nodes, ..row });
             } else if waiting.is_empty()
                 || bug!(self, ServesBeforeTransfer)
-                || (bug!(self.tuning, pairs::REMOVAL_ENDS_BEFORE_COPIES) && mover != me)
+                || (bug!(in self.tuning, RemovalEndsBeforeCopies) && mover != me)
             {
                 self.end_move(mover);
             } else {

@@ -100,7 +100,7 @@ impl OperatedRing for ShardlabRing {
         on_emptied: Box<dyn Fn() + Send + Sync>,
     ) -> BoxFuture<'static, Result<(RingInspector, RingSpaceProbe), String>> {
         let RingSetup { servers, knobs, bug, observer } = setup;
-        let bug = Bug::ALL.iter().copied().find(|known| Some(known.name()) == bug.as_deref());
+        let bug = bug.as_deref().and_then(Bug::named);
         let config = RingConfig { bug, ..config(env.id(), &knobs, servers) };
         Box::pin(async move {
             let observer = Box::new(move |event| observer(step(event)));
@@ -220,7 +220,7 @@ impl RingSystem for ShardlabRing {
     sim_model::released_option_methods!(RingSystem);
 
     fn bugs(&self) -> Vec<BugInfo> {
-        [Bug::cards(Bug::ALL), crate::bugs::cards("ring")].concat()
+        crate::bugs::cards("ring")
     }
 }
 

@@ -63,7 +63,7 @@ mod version;
 mod version_tests;
 
 pub use self::core::{RingEvent, RingInput, RingNode};
-pub use bugs::Bug;
+pub use crate::bugs::Bug;
 pub use clerk::{RingClerk, RingPage};
 pub use config::{Quorums, RingConfig};
 pub use load::{NodeLoad, RangeLoad};

@@ -129,7 +129,7 @@ impl RingNode {
                 self.send(peer, RingMessage::Keys(range, keys));
             } else {
                 let children = range.children().map(|it| (it, self.range_digest(peer, it)));
-                let children: Vec<_> = if bug!(self.tuning, limits::MERKLE_CHILD_SKIPPED) {
+                let children: Vec<_> = if bug!(in self.tuning, MerkleChildSkipped) {
                     children.skip(1).collect()
                 } else {
                     children.collect()

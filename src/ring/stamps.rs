@@ -66,7 +66,7 @@ impl RingNode {
     /// This node joins again. The collections in its absence have not counted a pin here, but each
     /// copy of its files from before them is old.
     pub(super) fn count_return(&mut self) {
-        if self.uses_packets(self.config.me) && !bug!(self.tuning, damage::REJOIN_KEEPS_STAMP) {
+        if self.uses_packets(self.config.me) && !bug!(in self.tuning, RejoinKeepsStamp) {
             self.advance_stamp(0);
         }
     }
@@ -97,7 +97,7 @@ impl RingNode {
                 self.record_members();
             }
         } else if stamp.boot != self.first_id && stamp.pins > self.stamps.pins_at_boot {
-            if self.stamps.was_empty || bug!(self.tuning, damage::OLD_COPY_TRUSTED) {
+            if self.stamps.was_empty || bug!(in self.tuning, OldCopyTrusted) {
                 self.stamps.pins_at_boot = stamp.pins.saturating_add(NEW_DISK_LEAD);
                 self.advance_stamp(self.stamps.pins_at_boot);
             } else {

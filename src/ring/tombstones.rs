@@ -225,7 +225,7 @@ impl RingNode {
     pub(super) fn on_reap(&mut self, tombstones: Vec<(Bytes, u64)>) {
         for (key, digest) in tombstones {
             let is_unchanged = self.store.digest(&key) == Some(digest)
-                || bug!(self.tuning, stale::LATE_REAP_REMOVES_WRITE);
+                || bug!(in self.tuning, LateReapRemovesWrite);
             if is_unchanged && self.forget(&key) {
                 self.emit(RingEvent::Collected { key });
             }

@@ -56,9 +56,6 @@ pub trait LabService: Send + Sync + 'static {
     /// [`Malformed`], if the bytes are not a snapshot of this service.
     fn digest_of_snapshot(content: &[u8]) -> Result<u64, Malformed>;
 
-    /// The bugs that can be planted in the service.
-    fn bugs() -> Vec<BugInfo>;
-
     /// The service as a key/value store, if it is one.
     fn as_kv(&self) -> Option<&dyn KvSystem> {
         None
@@ -163,7 +160,7 @@ impl<S: LabService> SystemUnderTest for SimAdapter<S> {
     }
 
     fn bugs(&self) -> Vec<BugInfo> {
-        [S::bugs(), crate::bugs::cards(S::NAME)].concat()
+        crate::bugs::cards(S::NAME)
     }
 }
 

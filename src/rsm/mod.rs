@@ -47,7 +47,7 @@ pub(crate) mod sessions;
 pub mod snapshot_codec;
 pub mod storage;
 
-pub use bugs::Bug;
+pub use crate::bugs::Bug;
 pub use clerk::{Failure, RetryPolicy, ServiceClerk};
 pub use config::{EngineConfig, EngineKind, Reads, ServiceConfig};
 pub use machine::{CommandInfo, Malformed, OwnSessions, StateMachine, Tables, TooLarge};

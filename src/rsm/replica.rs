@@ -274,7 +274,7 @@ impl<M: StateMachine> Replica<M> {
     pub(super) fn take_batch_reusing(&mut self, term: Term, buffer: Vec<u8>) -> Arc<Batch> {
         let label = Label { index: self.applied, term, received: None };
         let dropped = self.dropped_tables();
-        bug!(self, DroppedTableStays => let dropped = Vec::new());
+        bug!(self, DeletedShardLeavesKeys => let dropped = Vec::new());
         let mut batch = Batch { label, head: Some(self.head(buffer)), dropped, ..Batch::default() };
         visit_tables(&mut self.machine, &mut |table| table.move_changes(&mut batch));
         let batch = Arc::new(batch);

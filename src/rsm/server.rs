@@ -285,7 +285,8 @@ impl<M: StateMachine> Driver<M> {
                 Ok(Request::ApplyIdempotent(command)) => self.submit_idempotent(request, command),
                 Ok(Request::Query(query))
                     if self.replica.machine().is_immutable(&query)
-                        || bug!(self, LocalRead) && self.node.state().1 =>
+                        || (bug!(self, LocalRead) || bug!(self, QueryLatestStale))
+                            && self.node.state().1 =>
                 {
                     self.answer_queries(vec![(request, query)]);
                 }

@@ -52,8 +52,8 @@ pub(crate) mod store;
 #[cfg(test)]
 mod tests;
 
+pub use crate::bugs::Bug;
 pub use crate::rsm::{Consistency, Failure, Observation, Observer, Reads, RetryPolicy, Server};
-pub use bugs::Bug;
 pub use clerk::{Clerk, LogPosition, ReplicaRead, ScanCursor, Scanned};
 pub use machine::ShardKv;
 pub use migration::Timing;

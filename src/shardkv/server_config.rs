@@ -43,12 +43,11 @@ pub struct GroupConfig {
 }
 
 impl GroupConfig {
-    /// Plants a bug in the group, and also in [`crate::rsm`] if the mistake is made there.
+    /// Plants a bug in every layer of the server.
     pub fn plant(&mut self, bug: Option<Bug>) {
+        self.raft.bug = bug;
+        self.service.bug = bug;
         self.settings.bug = bug;
-        if let Some(bug) = bug.and_then(Bug::in_rsm) {
-            self.service.bug = Some(bug);
-        }
     }
 }
 
@@ -75,28 +74,4 @@ impl ServerConfig for GroupConfig {
 /// [`Malformed`] if the content is not a snapshot of a group.
 pub fn digest_of_snapshot(content: &[u8]) -> Result<u64, Malformed> {
     Replica::<ShardKv>::digest_of_snapshot(content)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use labrpc::NodeId;
-
-    #[test]
-    fn a_bug_is_planted_in_the_group_and_also_in_rsm_if_the_mistake_is_made_there() {
-        let cases =
-            [(Bug::StopTheWorld, None), (Bug::ConfigNotInLog, Some(rsm::Bug::ReconcilerNotInLog))];
-        for (bug, in_rsm) in cases {
-            let mut config = GroupConfig {
-                raft: raft::Config::new(NodeId(1), [NodeId(1)]),
-                options: DriverOptions::new(""),
-                service: rsm::ServiceConfig::default(),
-                settings: GroupSettings::default(),
-                masters: vec![NodeId(2)].into(),
-                timing: Timing::default(),
-            };
-            config.plant(Some(bug));
-            assert_eq!((config.settings.bug, config.service.bug), (Some(bug), in_rsm));
-        }
-    }
 }

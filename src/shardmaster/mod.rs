@@ -44,8 +44,8 @@ pub(crate) mod settings;
 mod tests;
 pub(crate) mod types;
 
+pub use crate::bugs::Bug;
 pub use crate::rsm::{Failure, Observation, Observer, Reads, RetryPolicy, Server};
-pub use bugs::Bug;
 pub use clerk::MasterClerk;
 pub use machine::ShardMaster;
 pub use operation::{

@@ -25,12 +25,11 @@ pub struct MasterConfig {
 }
 
 impl MasterConfig {
-    /// Plants a bug in the controller, and also in [`crate::rsm`] if the mistake is made there.
+    /// Plants a bug in every layer of the server.
     pub fn plant(&mut self, bug: Option<Bug>) {
+        self.raft.bug = bug;
+        self.service.bug = bug;
         self.settings.bug = bug;
-        if let Some(bug) = bug.and_then(Bug::in_rsm) {
-            self.service.bug = Some(bug);
-        }
     }
 }
 

@@ -52,6 +52,18 @@ const NOT_OF_THE_CORE: &[Bug] = &[
     Bug::BootNumberTrusted,
 ];
 
+/// The bugs of the core that only the reads of a service show.
+const OF_READS: [Bug; 8] = [
+    Bug::ReadIndexBeforeTermCommit,
+    Bug::LeaseFromReceipt,
+    Bug::LeaseIgnoresDrift,
+    Bug::RestartedVoterVotes,
+    Bug::LeaseAfterTransfer,
+    Bug::FollowerReadBeforeApply,
+    Bug::FollowerIndexUnconfirmed,
+    Bug::EarlierReadIndexAccepted,
+];
+
 #[test]
 fn every_bug_of_the_core_breaks_a_rule_in_these_tests() {
     let rules = [
@@ -64,8 +76,10 @@ fn every_bug_of_the_core_breaks_a_rule_in_these_tests() {
         include_str!("paper/request_vote.rs"),
         include_str!("paper/servers.rs"),
     ];
-    for bug in Bug::all().filter(|bug| !NOT_OF_THE_CORE.contains(bug)) {
-        let planted = format!("(Bug::{bug:?}, ");
+    for bug in Bug::targeted_in("raft").chain(OF_READS).filter(|bug| !NOT_OF_THE_CORE.contains(bug))
+    {
+        let words = bug.name().split('-').map(|word| word[..1].to_uppercase() + &word[1..]);
+        let planted = format!("(Bug::{}, ", String::from_iter(words));
         let is_planted = rules.iter().any(|text| text.contains(&planted));
         assert!(is_planted, "no test plants {}", bug.name());
     }

@@ -21,11 +21,7 @@ fn each_targeted_scenario_belongs_to_one_bug() {
     let bugs = suite.system.bugs();
     let directed: BTreeSet<&str> =
         bugs.iter().filter_map(|bug| bug.directed).map(|(scenario, _)| scenario).collect();
-    assert_eq!(
-        directed.len(),
-        Bug::OF_BASIC_RAFT.len() + Bug::OF_MEMBERSHIP.len(),
-        "two bugs share a scenario"
-    );
+    assert_eq!(directed.len(), Bug::targeted_in("raft").count(), "two bugs share a scenario");
     let scenarios = suite.scenarios.iter().filter(|scenario| scenario.origin == Origin::Targeted);
     let listed: BTreeSet<&str> = scenarios.map(|scenario| scenario.name).collect();
     assert_eq!(directed, listed);

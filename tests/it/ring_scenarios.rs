@@ -17,8 +17,8 @@ fn all_scenarios_pass() {
 fn the_named_check_detects_each_bug_in_its_targeted_scenario() {
     let suite = ring();
     let bugs = suite.system.bugs();
-    assert!(bugs.len() >= 24);
-    for bug in shardlab::ring::Bug::ALL {
+    assert!(shardlab::Bug::targeted_in("ring").count() >= 24);
+    for bug in shardlab::Bug::targeted_in("ring") {
         let bug = bugs.iter().find(|it| it.name == bug.name()).expect("the suite lists it");
         let (scenario, check) = bug.directed.expect("each bug has a targeted scenario");
         sim::testing::detects(&suite, bug.name, scenario, check, crate::common::targeted_seeds());

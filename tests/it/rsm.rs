@@ -2,7 +2,6 @@
 //! nodes, so it decides which message arrives when.
 
 mod clerk;
-mod planting;
 mod server;
 
 mod sum;

@@ -46,12 +46,12 @@ fn the_extended_scenarios_of_the_store_pass() {
 #[cfg(feature = "zoo")]
 #[test]
 fn the_named_check_detects_each_bug_in_its_targeted_scenario() {
-    // The bugs after those of the enum measure the swarm.
-    for (suite, least, of_enum) in [
-        (shardlab::suites::shardmaster(), 6, shardlab::shardmaster::Bug::ALL.len()),
-        (shardlab::suites::shardkv(), 19, shardlab::shardkv::Bug::ALL.len()),
+    // The bugs after the targeted ones measure the swarm.
+    for (suite, least, targeted) in [
+        (shardlab::suites::shardmaster(), 6, shardlab::Bug::targeted_in("shardmaster").count()),
+        (shardlab::suites::shardkv(), 19, shardlab::Bug::targeted_in("shardkv").count()),
     ] {
-        let bugs = &suite.system.bugs()[..of_enum];
+        let bugs = &suite.system.bugs()[..targeted];
         assert!(bugs.len() >= least);
         for bug in bugs {
             let (scenario, check) = bug.directed.expect("each bug has a targeted scenario");

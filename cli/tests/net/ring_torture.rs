@@ -285,7 +285,7 @@ fn a_ring_keeps_its_promises_under_process_and_network_faults() {
     }
     let seed = torture_seed();
     let bug = read_variable::<String>("SHARDLAB_TORTURE_BUG");
-    let bug = bug.map(|name| serde_json::from_value(name.into()).expect("the ring has this bug"));
+    let bug = bug.map(|name| Bug::named(&name).expect("the ring has this bug"));
     let rounds = read_variable("SHARDLAB_TORTURE_ROUNDS").unwrap_or(1);
     let nemesis = RingNemesis::new(Sandbox::exclusive("ring-torture"), seed, bug);
     assert_eq!(nemesis.run(seed, rounds), [], "seed {seed}");

@@ -2,7 +2,7 @@
 //! simulator plants the same bugs. Without the feature `zoo`, no bug can be planted.
 
 use labrpc::Tuning;
-use shardlab::BugId;
+use shardlab::Bug;
 use shardlab::{shardkv, shardmaster};
 
 /// A known bug that can be planted in a node.
@@ -11,7 +11,7 @@ use shardlab::{shardkv, shardmaster};
 /// controller. Groups store the sessions of clients in each shard, because sessions move with the
 /// shards. So the bugs in the session code of [`shardlab::rsm`] affect only the controller.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct PlantedBug(BugId);
+pub struct PlantedBug(Bug);
 
 impl PlantedBug {
     pub const fn name(self) -> &'static str {
@@ -23,21 +23,11 @@ impl PlantedBug {
     }
 
     pub(super) fn plant_in_controller(self, config: &mut shardmaster::MasterConfig) {
-        match self.0 {
-            BugId::Raft(bug) => config.raft.bug = Some(bug),
-            BugId::Service(bug) => config.service.bug = Some(bug),
-            BugId::Controller(bug) => config.plant(Some(bug)),
-            BugId::Group(_) | BugId::Ring(_) | BugId::Named(_) => {}
-        }
+        config.plant(Some(self.0).filter(|bug| !bug.is_of("shardkv")));
     }
 
     pub(super) fn plant_in_group(self, config: &mut shardkv::GroupConfig) {
-        match self.0 {
-            BugId::Raft(bug) => config.raft.bug = Some(bug),
-            BugId::Service(bug) => config.service.bug = Some(bug),
-            BugId::Group(bug) => config.plant(Some(bug)),
-            BugId::Controller(_) | BugId::Ring(_) | BugId::Named(_) => {}
-        }
+        config.plant(Some(self.0).filter(|bug| !bug.is_of("shardmaster")));
     }
 }
 
@@ -45,15 +35,20 @@ impl PlantedBug {
 /// commands, of connections, or of scans and updates in the key/value store without shards, which
 /// nodes do not run.
 #[cfg(feature = "zoo")]
-fn affects_nodes(bug: BugId) -> bool {
-    use shardlab::rsm::Bug::*;
-    match bug {
-        BugId::Service(RetryNewSeq | EvictionMeansFailure | UpdateCreatesKey) => false,
-        BugId::Service(ScanExceedsLimit | FullScanSaysMore | ScanSkipsPrefixKey) => false,
-        BugId::Service(ScanRepeatsLastKey | ScanEndOverflows) => false,
-        BugId::Named(_) if bug.is_of_connections() || bug.is_of_client_procedures() => false,
-        _ => !bug.is_of_ring() && bug.name() != "short-page-merged",
-    }
+fn affects_nodes(bug: Bug) -> bool {
+    let elsewhere = [
+        Bug::RetryNewSeq,
+        Bug::EvictionMeansFailure,
+        Bug::UpdateCreatesKey,
+        Bug::ScanExceedsLimit,
+        Bug::FullScanSaysMore,
+        Bug::ScanSkipsPrefixKey,
+        Bug::ScanRepeatsLastKey,
+        Bug::ScanEndOverflows,
+        Bug::ShortPageMerged,
+    ];
+    ["raft", "kvraft", "shardmaster", "shardkv"].iter().any(|suite| bug.is_of(suite))
+        && !(elsewhere.contains(&bug) || bug.is_of_connections() || bug.is_of_client_procedures())
 }
 
 #[cfg(feature = "zoo")]
@@ -61,8 +56,8 @@ impl std::str::FromStr for PlantedBug {
     type Err = String;
 
     fn from_str(name: &str) -> Result<PlantedBug, String> {
-        let found = BugId::all().find(|bug| bug.name() == name && affects_nodes(*bug));
-        found
+        Bug::named(name)
+            .filter(|bug| affects_nodes(*bug))
             .map(PlantedBug)
             .ok_or_else(|| format!("there is no bug `{name}` for nodes (see `shardlab list bugs`)"))
     }

@@ -42,6 +42,7 @@ pub struct RingFile {
     /// The token that HTTP clients on other machines must send.
     pub token_file: Option<PathBuf>,
     /// A known bug to plant in all nodes.
+    #[serde(default, deserialize_with = "ring_bug")]
     pub bug: Option<Bug>,
     #[serde(rename = "node")]
     pub nodes: Vec<RingNodeEntry>,
@@ -118,13 +119,11 @@ impl RingFile {
     fn to_text(&self, format: Option<u32>, settings: &RingSettings) -> String {
         let text = toml::to_string(self).expect("the configuration is valid TOML");
         let format = format.map(|format| format!("format = {format}\n"));
-        let bug = settings.bug.as_ref().filter(|_| self.bug.is_none());
-        let bug = bug.map_or(String::new(), |name| format!("bug = \"{name}\"\n"));
         // The first line has the id, and the top level ends at the first node.
         let (first, rest) = text.split_once('\n').expect("the file has several keys");
         let tables = toml::to_string(settings).expect("the settings are valid TOML");
         let gap = if tables.is_empty() { "" } else { "\n" };
-        format!("{first}\n{}{bug}{rest}{gap}{tables}", format.unwrap_or_default())
+        format!("{first}\n{}{rest}{gap}{tables}", format.unwrap_or_default())
     }
 
     /// Returns what is wrong with the configuration, in one line.
@@ -210,10 +209,15 @@ impl RingFile {
     }
 }
 
+fn ring_bug<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<Bug>, D::Error> {
+    let name = String::deserialize(from)?;
+    let bug = Bug::named(&name).filter(|bug| bug.is_of("ring"));
+    bug.map(Some).ok_or_else(|| serde::de::Error::custom(format!("the ring has no bug `{name}`")))
+}
+
 fn parse(text: &str) -> Result<(RingFile, RingSettings), String> {
     let settings = RingSettings::parse(text);
-    let mut others = vec!["format", "storage", "tls", "http"];
-    others.extend(settings.as_ref().is_ok_and(|it| it.bug.is_some()).then_some("bug"));
+    let others = ["format", "storage", "tls", "http"];
     Ok((parse_toml_without(text, PAGE, &others)?, settings?))
 }
 
@@ -229,7 +233,7 @@ mod tests {
         };
         for bug in ["no-incarnation", "old-copy-trusted"] {
             let (file, settings) = with(bug).unwrap();
-            assert_eq!(settings.bug_of(&file), Some(bug));
+            assert_eq!(file.bug.map(Bug::name), Some(bug));
             assert_eq!(parse(&file.to_text(None, &settings)), Ok((file, settings)));
         }
         assert!(with("cached-log-trusted").unwrap_err().contains("line 6"));

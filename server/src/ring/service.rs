@@ -72,7 +72,7 @@ fn run_boxed<'a>(
         let settings = RingSettings::load(&file.dir)?;
         let config = ShellConfig {
             host: HostConfig { limits: settings.storage.limits(), ..file.host_config(id)? },
-            tuning: Tuning::new(Vec::new(), settings.bug_of(file).map(String::from)),
+            tuning: Tuning::new(Vec::new(), file.bug.map(shardlab::Bug::name).map(String::from)),
             addresses: AddressPlan {
                 own: addresses(node),
                 others: file.members().filter(|it| it.id != id).map(addresses).collect(),
@@ -267,7 +267,7 @@ async fn start_server(
     // For the requests that the server takes before it follows the clock.
     let clock_offset = wall_clock().saturating_sub(Duration::from_nanos(env.now().nanos()));
     let config = RingConfig { clock_offset, ..file.ring_config(id) };
-    if let Some(bug) = settings.bug_of(file) {
+    if let Some(bug) = file.bug.map(shardlab::Bug::name) {
         tracing::warn!(target: "shardlab::node", node = %id, "this node runs with the planted bug {bug}");
     }
     let observer = Box::new(move |event| {

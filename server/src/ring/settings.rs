@@ -11,7 +11,6 @@ use crate::{ClusterConfig, StorageConfig};
 use labrpc::NodeId;
 use labrpc::net::{FIRST_CLIENT, TlsFiles};
 use serde::{Deserialize, Serialize};
-use shardlab::BugId;
 use std::path::Path;
 use userio::text::{self, TextLimits};
 
@@ -24,9 +23,6 @@ pub struct RingSettings {
     tls: Option<TomlTls>,
     #[serde(skip_serializing_if = "is_default")]
     http: RingHttp,
-    /// The key `bug`, if it names a bug that [`RingFile::bug`] cannot hold.
-    #[serde(skip_serializing)]
-    pub(super) bug: Option<String>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -61,9 +57,7 @@ impl RingSettings {
     }
 
     pub(super) fn parse(text: &str) -> Result<RingSettings, String> {
-        let mut settings: RingSettings = parse_toml(text, PAGE)?;
-        let is_named = |bug: &BugId| matches!(bug, BugId::Named(_)) && bug.is_of_ring();
-        settings.bug.take_if(|name| !BugId::all().filter(is_named).any(|bug| bug.name() == name));
+        let settings: RingSettings = parse_toml(text, PAGE)?;
         settings.check().map(|()| settings)
     }
 
@@ -74,11 +68,6 @@ impl RingSettings {
             return Err("`tls` of `[http]` needs the certificates of `[tls]`: add them".into());
         }
         self.storage.check()
-    }
-
-    /// The name of the planted bug.
-    pub(super) fn bug_of(&self, file: &RingFile) -> Option<&str> {
-        file.bug.map(|bug| bug.name()).or(self.bug.as_deref())
     }
 
     pub fn has_tls(&self) -> bool {

@@ -198,7 +198,7 @@ impl Committer {
             let mask = settings::HEAD_SUM_MASK.limit(&self.tuning, u32::MAX);
             let pieces =
                 head::write(&mut writer.out, (&self.head, &manifest.head), new, size, mask)?;
-            manifest.head = if bug!(self.tuning, limits::OLD_HEAD_PIECES_STAY)
+            manifest.head = if bug!(in self.tuning, OldHeadPiecesStay)
                 && new.len() + size < self.head.len()
             {
                 let stale = manifest.head.pop().inspect(|last| writer.out.usage.add(&last.place));
@@ -229,7 +229,7 @@ impl Committer {
         let is_taken = self.taken();
         let size = latest.usage.segment_bytes;
         let reserve = 2 * batch_bytes;
-        let segments = if bug!(self.tuning, space::FILE_CUT_UNDER_VIEW) {
+        let segments = if bug!(in self.tuning, FileCutUnderView) {
             latest.usage.live.len()
         } else {
             is_taken.len()
@@ -265,11 +265,8 @@ impl Committer {
 
     /// For each segment up to the last such one, whether a view or a restart can read it.
     fn taken(&self) -> Vec<bool> {
-        let earlier = if bug!(self.tuning, space::SEGMENT_REUSED_UNDER_VIEW) {
-            &[]
-        } else {
-            &self.earlier[..]
-        };
+        let earlier =
+            if bug!(in self.tuning, SegmentReusedUnderView) { &[] } else { &self.earlier[..] };
         let viewed = earlier.iter().filter_map(Weak::upgrade);
         let mut is_taken = Vec::new();
         for manifest in viewed.chain([self.manifest()]) {

@@ -52,7 +52,7 @@ pub fn recover(
     for (copy, offset) in copies.iter_mut().zip(COPIES) {
         let mut bytes = [0; SIZE];
         let is_read = match file.read_at(offset, &mut bytes) {
-            Err(DiskError::Failed(_)) if !bug!(tuning, room::UNREADABLE_HEADER_IS_FATAL) => {
+            Err(DiskError::Failed(_)) if !bug!(in tuning, UnreadableHeaderIsFatal) => {
                 unreadable.push(offset);
                 false
             }
@@ -70,8 +70,7 @@ pub fn recover(
     // If its last sync has failed, a copy may be only in the cache. The records of that header
     // are durable: a header is written only after their sync has succeeded.
     let bytes = encode(&header);
-    let is_durable =
-        |at| file.is_on_device(at, &bytes) || bug!(tuning, syncs::CACHED_HEADER_TRUSTED);
+    let is_durable = |at| file.is_on_device(at, &bytes) || bug!(in tuning, CachedHeaderTrusted);
     // An invalid copy goes first, so that no write endangers the only valid one.
     let order = if copies[1].is_none() { [1, 0] } else { [0, 1] };
     for (copy, offset) in order.map(|nth| (&copies[nth], COPIES[nth])) {

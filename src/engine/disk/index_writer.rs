@@ -120,7 +120,7 @@ impl<'a> IndexWriter<'a> {
                 done = at + usize::from(found.is_ok());
                 if found.is_ok()
                     && old.entry(at).1 != target
-                    && !(target == REMOVED && bug!(self.tuning, space::DELETED_VALUE_STAYS_LIVE))
+                    && !(target == REMOVED && bug!(in self.tuning, DeletedValueStaysLive))
                 {
                     self.out.usage.release(old.entry(at).1.place());
                 }

@@ -75,7 +75,7 @@ impl Manifest {
         self.usage.add(&self.own_places);
         self.tail = out.finish()?;
         self.number += 1;
-        if !bug!(tuning, space::HEADER_BEFORE_RECORDS) {
+        if !bug!(in tuning, HeaderBeforeRecords) {
             file.sync()?;
         }
         let header = labgob::encode(&(FORMAT, self.number, self.tail, depth, bytes));

@@ -10,11 +10,11 @@ use futures::future::BoxFuture;
 use kvapi::{ClockTick, Txn, TxnReply};
 use labrpc::{Env, Index, Kind, NodeId, Time};
 use sim_model::history::{Call, Expect, Reply};
+use sim_model::system::PeerSetup;
 use sim_model::system::kv::{
     CallError, ChangesReply, ChangesRequest, ClerkReply, ClerkSetup, KvClerk, KvSystem,
     LogPosition, LoggedOperation, ReplicaReply,
 };
-use sim_model::system::{BugInfo, PeerSetup};
 
 /// This repository's key/value store, for [`adapter::SimAdapter`].
 pub struct ShardlabKv;
@@ -30,16 +30,12 @@ impl LabService for ShardlabKv {
     ) -> BoxFuture<'static, Result<Node, BootError>> {
         let (raft, options, service) = adapter::config(&env, &setup);
         let mut config = KvConfig { raft, options, service };
-        config.plant(setup.bug.as_deref().and_then(Bug::of_name));
+        config.plant(setup.bug.as_deref().and_then(Bug::named));
         Box::pin(adapter::boot(env, config, observer))
     }
 
     fn digest_of_snapshot(content: &[u8]) -> Result<u64, Malformed> {
         digest_of_snapshot(content)
-    }
-
-    fn bugs() -> Vec<BugInfo> {
-        Bug::cards(Bug::OF_REQUESTS)
     }
 
     fn as_kv(&self) -> Option<&dyn KvSystem> {
@@ -53,7 +49,7 @@ impl KvSystem for ShardlabKv {
     }
 
     fn clerk(&self, env: Env, setup: ClerkSetup) -> Box<dyn KvClerk> {
-        let bug = setup.bug.as_deref().and_then(Bug::of_name);
+        let bug = setup.bug.as_deref().and_then(Bug::named);
         let retry_policy = RetryPolicy { bug, ..adapter::retry_policy(&setup.knobs) };
         // All servers that a clerk contacts belong to the same group.
         let contains_servers =

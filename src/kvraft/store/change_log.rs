@@ -159,7 +159,7 @@ impl ChangeLog {
         for change in self.after(skipped as usize, prefix) {
             if changes.len() as u64 >= max_items || bytes >= max_bytes as u64 {
                 let until = change.revision - 1;
-                bug!(tuning, limits::FULL_PAGE_SKIPS_CHANGE => let until = change.revision);
+                bug!(in tuning, FullPageSkipsChange => let until = change.revision);
                 return ChangePage::Changes { changes, until, latest };
             }
             bytes += size(&borrowed(&change));

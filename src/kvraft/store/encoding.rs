@@ -100,6 +100,7 @@ impl Hash for KvCommand {
 mod tests {
     use super::*;
     use crate::kvraft::machine::Kv;
+    use crate::rsm::digest;
     use crate::rsm::machine::StateMachine;
     use kvapi::{OpKind, Precondition, TxnOp};
     use labrpc::Index;
@@ -119,8 +120,7 @@ mod tests {
         let put = KvCommand::Put { key: key.clone(), value: "v".into() };
         assert_eq!(labgob::encode(&put).unwrap(), b"\x00\x01k\x01v");
         let batch = KvCommand::Batch(vec![KvCommand::logged_cancellation(&key)]);
-        let digest = crate::rsm::digest::of::<KvCommand>;
-        assert_eq!(digest(&KvCommand::Cancel { key }), digest(&batch));
+        assert_eq!(digest::of(&KvCommand::Cancel { key }), digest::of(&batch));
     }
 
     #[test]

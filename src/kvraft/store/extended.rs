@@ -55,7 +55,7 @@ impl Kv {
         let value = Bytes::copy_from_slice(source.value());
         let flags = source.flags;
         let deadline = source.deadline;
-        bug!(self.tuning, commands::RENAME_KEEPS_TARGET_TTL => let deadline = self.old_ttl(to));
+        bug!(in self.tuning, RenameKeepsTargetTtl => let deadline = self.old_ttl(to));
         self.change(to, KindRef::Put(&value), |slot| {
             slot.replace(&value);
             slot.flags = flags;
@@ -69,7 +69,7 @@ impl Kv {
             let keys: Vec<Bytes> = self.map.range(Bound::Unbounded).map(|(key, _)| key).collect();
             return keys.iter().for_each(|key| _ = self.remove(key, KindRef::Delete));
         }
-        bug!(self.tuning, commands::FLUSH_HIDDEN_FROM_WATCHERS => return self.drop_tables());
+        bug!(in self.tuning, FlushHiddenFromWatchers => return self.drop_tables());
         self.changes.skip(self.totals.keys);
         self.drop_tables();
     }

@@ -20,7 +20,7 @@ impl Kv {
                 it.value()
             });
         }
-        bug!(self.tuning, pipelines::BATCH_READS_OLD_STATE => return self.run_reads_first(batch));
+        bug!(in self.tuning, BatchReadsOldState => return self.run_reads_first(batch));
         run_batch(batch, |txn| self.execute_txn(txn))
     }
 

@@ -67,7 +67,9 @@ fn naive(map: &mut BTreeMap<Bytes, (Bytes, u64)>, command: &KvCommand) -> KvRepl
             write(new.clone())
         }
         KvCommand::Cas { .. } => KvReply::CasFailed { value, version },
-        KvCommand::Batch(_) | KvCommand::Tick(_) => unreachable!("`random` returns neither"),
+        KvCommand::Batch(_) | KvCommand::Tick(_) | KvCommand::Cancel { .. } => {
+            unreachable!("`random` returns none of these")
+        }
     }
 }
 
@@ -286,8 +288,8 @@ fn size_limits_are_exact() {
         key: vec![0; key].into(),
         value: vec![0; value].into(),
     };
-    assert!(put(MAX_KEY, MAX_VALUE).check().is_ok());
-    assert!(put(MAX_KEY + 1, 0).check().is_err() && put(0, MAX_VALUE + 1).check().is_err());
+    assert!(put(MAX_KEY, MAX_VALUE).admit().is_ok());
+    assert!(put(MAX_KEY + 1, 0).admit().is_err() && put(0, MAX_VALUE + 1).admit().is_err());
     let mut kv = Kv::default();
     kv.apply(Index(1), &put(1, MAX_VALUE));
     let before = kv.clone();

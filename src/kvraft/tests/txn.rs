@@ -163,13 +163,13 @@ fn a_full_reply_has_room_for_a_key_that_does_not_exist() {
 
 #[test]
 fn a_batch_beyond_a_limit_is_refused() {
-    let is_accepted = |op: TxnOp, count| KvCommand::Batch(vec![op.into(); count]).check().is_ok();
+    let is_accepted = |op: TxnOp, count| KvCommand::Batch(vec![op.into(); count]).admit().is_ok();
     let set = |size| TxnOp::new("", OpKind::set(vec![0; size]));
     assert!(is_accepted(set(0), MAX_BATCH_OPS) && !is_accepted(set(0), MAX_BATCH_OPS + 1));
     assert!(is_accepted(set(MAX_VALUE), 4) && !is_accepted(set(MAX_VALUE), 5));
     assert!(!is_accepted(set(MAX_VALUE + 1), 1));
     let long_key = vec![set(0).into(), TxnOp::get(vec![0; MAX_KEY + 1]).into()];
-    assert!(KvCommand::Batch(long_key).check().is_err());
+    assert!(KvCommand::Batch(long_key).admit().is_err());
     let reads = KvQuery::Batch(vec![TxnOp::get("a").into(); MAX_BATCH_OPS + 1]);
     assert_eq!(Kv::default().query(&reads), KvAnswer::Batch(Vec::new()));
 }

@@ -1,16 +1,11 @@
-//! Bugs in membership changes: the last list of the Raft bugs.
-//!
-//! All bugs of a lab belong to one enum, so a macro adds this list to the others.
+//! Bugs in membership changes.
 
-/// Declares the bugs of Raft: these lists, and the bugs in membership changes.
-macro_rules! with_membership_bugs {
-    ($($lists:tt)*) => { $crate::bug_macros::bugs! { $($lists)*
-
-    ; OF_MEMBERSHIP
+crate::bug_macros::bugs! {
 
     /// A leader changes the membership before it has committed an entry of its term (Ongaro's
     /// correction to thesis 4.1).
     ChangeBeforeTermCommit = "change-before-term-commit" {
+        suite: "raft",
         layer: Membership,
         difficulty: (Medium, because "as in Figure 8, a deposed leader must win again with an \
             uncommitted entry"),
@@ -19,6 +14,7 @@ macro_rules! with_membership_bugs {
     }
     /// A leader starts a membership change before the previous one is committed (thesis 4.1).
     ChangesOverlap = "changes-overlap" {
+        suite: "raft",
         layer: Membership,
         difficulty: (Easy, because "the log of one server is enough to show the bug"),
         rule: "thesis 4.1: one change at a time",
@@ -26,6 +22,7 @@ macro_rules! with_membership_bugs {
     }
     /// The acknowledgement of a learner counts towards the commit quorum (thesis 4.2.1).
     LearnersCounted = "learners-counted" {
+        suite: "raft",
         layer: Membership,
         difficulty: (Easy, because "the quorum is one voter short, as for `commit-quorum-short`"),
         rule: "thesis 4.2.1",
@@ -34,6 +31,7 @@ macro_rules! with_membership_bugs {
     /// A leader that removes itself counts its own copy until the removal is committed (thesis
     /// 4.2.2).
     RemovedLeaderCountsItself = "removed-leader-counts-itself" {
+        suite: "raft",
         layer: Membership,
         difficulty: (Medium, because "only a leader that removes itself shows the bug"),
         rule: "thesis 4.2.2",
@@ -42,6 +40,7 @@ macro_rules! with_membership_bugs {
     /// A server whose removal is not yet committed never campaigns, even if the cluster needs its
     /// log (thesis 4.2.2).
     LeavingServerKeepsStill = "leaving-server-keeps-still" {
+        suite: "raft",
         layer: Membership,
         difficulty: (Medium, because "the bug violates only liveness, like \
             `vote-rejects-if-either-greater`"),
@@ -51,6 +50,7 @@ macro_rules! with_membership_bugs {
     /// A server truncates its log and so removes a configuration entry. But the server keeps using
     /// the removed configuration (thesis 4.1).
     CutMembershipInForce = "cut-membership-in-force" {
+        suite: "raft",
         layer: Membership,
         difficulty: (Medium, because "as in Figure 8, two leaders must append conflicting entries"),
         rule: "thesis 4.1: the latest in the log",
@@ -60,6 +60,7 @@ macro_rules! with_membership_bugs {
     /// snapshot should contain the configuration that was in force at the snapshot's last entry
     /// (thesis 5.1).
     MembershipNotInSnapshot = "membership-not-in-snapshot" {
+        suite: "raft",
         layer: Membership,
         difficulty: (Easy, because "any election after a restart shows the bug"),
         rule: "thesis 5.1; §7",
@@ -67,6 +68,7 @@ macro_rules! with_membership_bugs {
     }
     /// A learner becomes a voter before it has caught up with the log (thesis 4.2.1).
     LearnerPromotedEarly = "learner-promoted-early" {
+        suite: "raft",
         layer: Membership,
         difficulty: (Easy, because "every new server shows the bug, unless the cluster's log is \
             empty"),
@@ -76,6 +78,7 @@ macro_rules! with_membership_bugs {
     /// A server uses a configuration only when the entry is committed, not as soon as the entry is
     /// in its log (thesis 4.1).
     MembershipAfterCommit = "membership-after-commit" {
+        suite: "raft",
         layer: Membership,
         difficulty: (Easy, because "most changes show the bug. The leader ignores a new server \
             until the change is committed"),
@@ -85,6 +88,7 @@ macro_rules! with_membership_bugs {
     /// A follower that installs a snapshot keeps its own configuration, not the one that the
     /// snapshot contains (thesis 5.1).
     InstallKeepsMembership = "install-keeps-membership" {
+        suite: "raft",
         layer: Membership,
         difficulty: (Medium, because "a server must miss a change, receive a snapshot, and then \
             campaign"),
@@ -94,6 +98,7 @@ macro_rules! with_membership_bugs {
     /// A leader starts a change although the new quorum needs voters that do not reply. Until these
     /// voters reply, the leader can neither commit nor undo the change.
     UnreachableVotersAccepted = "unreachable-voters-accepted" {
+        suite: "raft",
         layer: Membership,
         difficulty: (Medium, because "the bug violates only liveness, and only until the missing \
             voters return"),
@@ -103,6 +108,7 @@ macro_rules! with_membership_bugs {
     /// A leader does not notice that a change is committed if a later entry commits at the same
     /// moment. If the leader has removed itself, it never steps down (thesis 4.2.2).
     ChangeCommittedInPassing = "change-committed-in-passing" {
+        suite: "raft",
         layer: Membership,
         difficulty: (Medium, because "a leader must remove itself while its followers acknowledge \
             several entries at once"),
@@ -112,12 +118,11 @@ macro_rules! with_membership_bugs {
     /// A server votes only for members of its current configuration. So a new member gets no vote
     /// from a server that still lacks the entry that adds this member (thesis 4.1).
     VoteForMembersOnly = "vote-for-members-only" {
+        suite: "raft",
         layer: Membership,
         difficulty: (Medium, because "the bug violates only liveness, like \
             `vote-rejects-if-either-greater`"),
         rule: "thesis 4.1: a vote does not depend on the voter's configuration",
         directed: ("candidate-unknown-to-a-voter", "progress"),
     }
-    } };
 }
-pub(super) use with_membership_bugs;

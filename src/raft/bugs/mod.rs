@@ -6,7 +6,7 @@
 
 mod in_core;
 pub(super) mod in_driver;
-mod membership;
+pub(crate) mod membership;
 
 pub(super) use in_core::{
     accept_older_snapshot, assume_logs_match, compare_index_first, compare_separately, delay_term,
@@ -14,15 +14,16 @@ pub(super) use in_core::{
     previous_membership, report_last_index,
 };
 
+pub(crate) use crate::bugs::{Bug, bug};
 use labrpc::persister::PersisterBug;
-use membership::with_membership_bugs;
 
-with_membership_bugs! { ($) raft OF_BASIC_RAFT
+crate::bug_macros::bugs! {
     // Elections.
 
     /// A server sends its vote before the vote is durable (Figure 2: update persistent state before
     /// responding).
     VoteNotDurable = "vote-not-durable" {
+        suite: "raft",
         layer: Election,
         difficulty: Easy,
         rule: "Figure 2, persistent state; thesis 3.8",
@@ -30,6 +31,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     }
     /// A candidate requests votes before its own term and vote are durable.
     SelfVoteNotDurable = "self-vote-not-durable" {
+        suite: "raft",
         layer: Election,
         difficulty: Easy,
         rule: "Figure 2, persistent state; thesis 3.8",
@@ -37,6 +39,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     }
     /// A server grants its vote without comparing the logs (§5.4.1).
     VoteIgnoresLog = "vote-ignores-log" {
+        suite: "raft",
         layer: Election,
         difficulty: Easy,
         rule: "Figure 2, RequestVote rule 2; §5.4.1",
@@ -45,6 +48,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// A server compares logs by length first and by last term second; §5.4.1 demands the opposite
     /// order.
     VoteIndexBeforeTerm = "vote-index-before-term" {
+        suite: "raft",
         layer: Election,
         difficulty: Medium,
         rule: "§5.4.1: which of two logs is more up-to-date",
@@ -53,6 +57,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// A server denies its vote if either its last term or its last index is greater than the
     /// candidate's. With some logs, no candidate can then win an election (§5.4.1).
     VoteRejectsIfEitherGreater = "vote-rejects-if-either-greater" {
+        suite: "raft",
         layer: Election,
         difficulty: Medium,
         rule: "§5.4.1: which of two logs is more up-to-date",
@@ -60,6 +65,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     }
     /// A candidate counts a vote from an older term.
     StaleVoteCounted = "stale-vote-counted" {
+        suite: "raft",
         layer: Election,
         difficulty: Easy,
         rule: "Figure 2, candidates; Students' Guide, term confusion",
@@ -67,6 +73,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     }
     /// A candidate counts messages instead of voters, so a duplicated vote counts twice.
     DuplicateVoteCounted = "duplicate-vote-counted" {
+        suite: "raft",
         layer: Election,
         difficulty: Easy,
         rule: "Figure 2, candidates: votes from a majority of servers",
@@ -74,6 +81,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     }
     /// A server forgets its vote when a leader of the same term appears (§5.2: one vote per term).
     VoteClearedSameTerm = "vote-cleared-same-term" {
+        suite: "raft",
         layer: Election,
         difficulty: Easy,
         rule: "§5.2: at most one vote in a term",
@@ -82,6 +90,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// If the number of voters is even, a candidate wins with exactly half of the votes (§5.2
     /// demands more than half).
     ElectionQuorumEven = "election-quorum-even" {
+        suite: "raft",
         layer: Election,
         difficulty: Easy,
         rule: "§5.2: a majority of the servers",
@@ -89,6 +98,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     }
     /// An AppendEntries from a deposed leader resets the election timer (Figure 2, followers).
     TimerResetByStaleRpc = "timer-reset-by-stale-rpc" {
+        suite: "raft",
         layer: Election,
         difficulty: Medium,
         rule: "Figure 2, followers; Students' Guide, livelocks",
@@ -99,6 +109,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
 
     /// A leader commits an entry of an older term by counting its replicas (§5.4.2, Figure 8).
     CommitOldTerm = "commit-old-term" {
+        suite: "raft",
         layer: Replication,
         difficulty: Medium,
         rule: "Figure 2, leaders, last rule; §5.4.2",
@@ -107,6 +118,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// A follower truncates its log at an entry that it already has, although there is no conflict
     /// (AppendEntries rule 3).
     AeTruncatesAlways = "ae-truncates-always" {
+        suite: "raft",
         layer: Replication,
         difficulty: Easy,
         rule: "Figure 2, AppendEntries rule 3",
@@ -114,6 +126,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     }
     /// A new leader assumes that every log matches its own (Figure 2: matchIndex starts at 0).
     MatchGuessOnElection = "match-guess-on-election" {
+        suite: "raft",
         layer: Replication,
         difficulty: Easy,
         rule: "Figure 2, volatile state of leaders; Students' Guide",
@@ -122,6 +135,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// An acknowledgement moves matchIndex to the end of the leader's current log, not to the last
     /// entry that the follower has acknowledged.
     MatchFromCurrentLog = "match-from-current-log" {
+        suite: "raft",
         layer: Replication,
         difficulty: Easy,
         rule: "Figure 2, leaders; Students' Guide",
@@ -130,6 +144,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// A follower commits entries that it has not compared with the leader's log (AppendEntries
     /// rule 5).
     CommitUnclamped = "commit-unclamped" {
+        suite: "raft",
         layer: Replication,
         difficulty: Medium,
         rule: "Figure 2, AppendEntries rule 5",
@@ -137,6 +152,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     }
     /// A follower accepts a heartbeat without checking the previous entry (AppendEntries rule 2).
     HeartbeatSkipsPrevCheck = "heartbeat-skips-prev-check" {
+        suite: "raft",
         layer: Replication,
         difficulty: Easy,
         rule: "Figure 2, AppendEntries rule 2",
@@ -144,6 +160,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     }
     /// A follower accepts entries from a deposed leader (AppendEntries rule 1).
     StaleLeaderAeAccepted = "stale-leader-ae-accepted" {
+        suite: "raft",
         layer: Replication,
         difficulty: Easy,
         rule: "Figure 2, AppendEntries rule 1",
@@ -152,6 +169,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// A leader advances matchIndex for an acknowledgement from an earlier term in which it also
     /// led.
     StaleAppendReplyAccepted = "stale-append-reply-accepted" {
+        suite: "raft",
         layer: Replication,
         difficulty: Medium,
         rule: "Students' Guide, term confusion",
@@ -159,6 +177,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     }
     /// A leader commits an entry that is still one copy short of a majority (§5.3).
     CommitQuorumShort = "commit-quorum-short" {
+        suite: "raft",
         layer: Replication,
         difficulty: Easy,
         rule: "§5.3: a majority of the servers",
@@ -167,6 +186,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// When a follower rejects a conflicting AppendEntries, it reports its own last index instead
     /// of prevLogIndex. So the leader never decrements nextIndex.
     BacktrackStuck = "backtrack-stuck" {
+        suite: "raft",
         layer: Replication,
         difficulty: Medium,
         rule: "§5.3: nextIndex reaches a point where the logs match",
@@ -177,6 +197,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// old round number. So the leader mistakes the rejection for a reply to its current round, and
     /// confirms a read.
     StaleRoundConfirmsReads = "stale-round-confirms-reads" {
+        suite: "raft",
         layer: Replication,
         difficulty: (Medium, because "a message must arrive after its term has ended, as for \
             `stale-append-reply-accepted`"),
@@ -186,6 +207,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// A leader confirms its leadership for a read. It then answers before the service has applied
     /// the log up to the read index (thesis 6.4, step 4).
     ReadBeforeApply = "read-before-apply" {
+        suite: "raft",
         layer: Replication,
         difficulty: (Easy, because "a single reply shows the bug"),
         rule: "thesis 6.4, step 4",
@@ -194,6 +216,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// A leader keeps matchIndex from an earlier leadership (Figure 2: reinitialized after
     /// election).
     LeaderStateNotReset = "leader-state-not-reset" {
+        suite: "raft",
         layer: Replication,
         difficulty: Easy,
         rule: "Figure 2, volatile state of leaders",
@@ -202,6 +225,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// A follower reports that it has lost entries, but the leader does not lower matchIndex. So
     /// the leader never sends these entries again.
     LostEntriesStillCounted = "lost-entries-still-counted" {
+        suite: "raft",
         layer: Replication,
         difficulty: (Easy, because "every message to a server that lost entries shows the bug"),
         rule: "thesis 3.8; Figure 2: matchIndex is the highest entry known to be replicated",
@@ -212,6 +236,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
 
     /// A follower acknowledges entries before they are durable.
     AckBeforeDurable = "ack-before-durable" {
+        suite: "raft",
         layer: Persistence,
         difficulty: Easy,
         rule: "Figure 2, persistent state; thesis 3.8",
@@ -219,6 +244,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     }
     /// A leader counts its own copy of an entry before that copy is durable (thesis 10.2.1).
     LeaderCountsUndurableSelf = "leader-counts-undurable-self" {
+        suite: "raft",
         layer: Persistence,
         difficulty: Easy,
         rule: "thesis 10.2.1",
@@ -227,6 +253,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// A server compacts its log on disk before the snapshot that replaces the entries is durable
     /// (§7).
     SnapLogNotAtomic = "snap-log-not-atomic" {
+        suite: "raft",
         layer: Persistence,
         difficulty: Easy,
         rule: "§7: the log may be deleted when the snapshot is complete",
@@ -235,6 +262,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// A server rewrites its log file in place. If the log is unreadable after a crash, the server
     /// starts as a new server.
     TornStateFile = "torn-state-file" {
+        suite: "raft",
         layer: Persistence,
         difficulty: Easy,
         rule: "thesis 3.8: a server that lost its state cannot rejoin under its old identity",
@@ -243,6 +271,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// A follower stores a received snapshot first and the new currentTerm second. After a crash
     /// between the two writes, the last term of the log exceeds currentTerm.
     SnapshotBeforeTerm = "snapshot-before-term" {
+        suite: "raft",
         layer: Persistence,
         difficulty: (Easy, because "a crash between two writes shows the bug, as for \
             `torn-state-file`"),
@@ -251,6 +280,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     }
     /// A server treats a write as durable without a sync.
     NoFsync = "no-fsync" {
+        suite: "raft",
         layer: Persistence,
         difficulty: Easy,
         rule: "Figure 2, persistent state: on stable storage",
@@ -261,6 +291,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
 
     /// A follower installs a snapshot that is older than its commit index (Figure 13).
     StaleInstallRollsBack = "stale-install-rolls-back" {
+        suite: "raft",
         layer: Snapshot,
         difficulty: Easy,
         rule: "Figure 13; Figure 2: commitIndex and lastApplied only grow",
@@ -269,6 +300,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// While the service takes a snapshot, the server installs a newer one from the leader. The
     /// server then replaces the newer snapshot with the older one.
     OlderLocalSnapshotWins = "older-local-snapshot-wins" {
+        suite: "raft",
         layer: Snapshot,
         difficulty: Easy,
         rule: "§7; the course's Snapshot call",
@@ -278,6 +310,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// follower should discard its whole log, but keeps the entries with higher indexes (Figure 13,
     /// rule 7).
     InstallKeepsConflict = "install-keeps-conflict" {
+        suite: "raft",
         layer: Snapshot,
         difficulty: Easy,
         rule: "Figure 13, rule 7",
@@ -285,6 +318,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     }
     /// A compacted log records term 0 for the last entry of its snapshot (§7).
     BoundaryTermWrong = "boundary-term-wrong" {
+        suite: "raft",
         layer: Snapshot,
         difficulty: Medium,
         rule: "§7: the term of the last entry that the snapshot covers",
@@ -293,6 +327,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// A snapshot overtakes committed entries that wait in the queue for the service. So the
     /// service receives the snapshot first, and then the older entries.
     ApplyRacesInstall = "apply-races-install" {
+        suite: "raft",
         layer: Snapshot,
         difficulty: Easy,
         rule: "Figure 2: entries are applied in the order of the log",
@@ -300,6 +335,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     }
     /// A leader whose whole log is compacted sends nothing to a follower that lags.
     SnapshotNeverSentWhenIdle = "snapshot-never-sent-when-idle" {
+        suite: "raft",
         layer: Snapshot,
         difficulty: Medium,
         rule: "§7: leaders send snapshots to followers that lag",
@@ -307,6 +343,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     }
     /// The service receives entries as soon as they are in the log, committed or not.
     ApplyUncommitted = "apply-uncommitted" {
+        suite: "raft",
         layer: Snapshot,
         difficulty: Easy,
         rule: "Figure 2, all servers: applied up to commitIndex",
@@ -318,6 +355,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// A follower that is receiving one snapshot accepts a chunk of another snapshot, if the offset
     /// matches.
     ChunksMixed = "chunks-mixed" {
+        suite: "raft",
         layer: Snapshot,
         difficulty: (Hard, because "a late chunk must have exactly the next offset"),
         rule: "Figure 13, rules 2 to 4",
@@ -326,6 +364,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// A follower appends the first chunk of a new snapshot to the chunks of an interrupted
     /// transfer, instead of discarding those chunks.
     RestartKeepsChunks = "restart-keeps-chunks" {
+        suite: "raft",
         layer: Snapshot,
         difficulty: (Medium, because "a transfer must be interrupted between two chunks"),
         rule: "Figure 13, rule 2: create a new snapshot file if this is the first chunk",
@@ -333,6 +372,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     }
     /// A follower accepts a chunk from the leader of an older term, and follows this leader.
     StaleChunkAccepted = "stale-chunk-accepted" {
+        suite: "raft",
         layer: Snapshot,
         difficulty: (Medium, because "the bug violates only liveness, like \
             `timer-reset-by-stale-rpc`"),
@@ -342,6 +382,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// A follower restarts while it receives a snapshot, and asks for the first chunk again. The
     /// leader ignores this request and sends the next chunk.
     FollowerOffsetIgnored = "follower-offset-ignored" {
+        suite: "raft",
         layer: Snapshot,
         difficulty: (Medium, because "a transfer must be interrupted between two chunks"),
         rule: "§7: leaders send snapshots to followers that lag",
@@ -349,6 +390,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     }
     /// A follower acknowledges a snapshot before the snapshot is durable.
     InstallAckedFromMemory = "install-acked-from-memory" {
+        suite: "raft",
         layer: Snapshot,
         difficulty: (Easy, because "every received snapshot shows the bug"),
         rule: "Figure 2, persistent state; Figure 13, rule 5: save the snapshot file",
@@ -360,6 +402,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// A leader never gives up a transfer of its leadership. If the successor does not take over,
     /// the leader accepts no more commands (thesis 3.10).
     TransferNeverGivenUp = "transfer-never-given-up" {
+        suite: "raft",
         layer: Election,
         difficulty: (Medium, because "the successor must fail at the moment of the transfer"),
         rule: "thesis 3.10: after an election timeout, the leader resumes",
@@ -367,6 +410,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     }
     /// A server campaigns at the request of a leader whose term has ended (thesis 3.10).
     StaleTimeoutNowObeyed = "stale-timeout-now-obeyed" {
+        suite: "raft",
         layer: Election,
         difficulty: (Medium, because "a message must arrive after its term has ended, as for \
             `stale-append-reply-accepted`"),
@@ -376,6 +420,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// With check quorum, a leader does not step down when it gets no replies from a majority
     /// (thesis 6.2).
     LeaderStaysWithoutQuorum = "leader-stays-without-quorum" {
+        suite: "raft",
         layer: Election,
         difficulty: (Easy, because "every leader in a minority partition shows the bug"),
         rule: "thesis 6.2",
@@ -384,6 +429,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// A server grants a pre-vote although it hears from a leader. So a server that cannot hear
     /// this leader can depose the leader (thesis 9.6).
     PreVoteIgnoresLeader = "pre-vote-ignores-leader" {
+        suite: "raft",
         layer: Election,
         difficulty: (Easy, because "the bug shows if one link to the leader fails"),
         rule: "thesis 9.6, 4.2.3",
@@ -396,6 +442,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// A server does not mark in its write-ahead log which earlier records are durable. So recovery
     /// mistakes damage to acknowledged entries for a torn write.
     DurableMarkStuck = "durable-mark-stuck" {
+        suite: "raft",
         layer: Persistence,
         difficulty: (Easy, because "the second write shows the bug"),
         rule: "thesis 3.8: a server that lost its state cannot rejoin under its old identity",
@@ -405,6 +452,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// server marks records as durable before it has synced them. So recovery mistakes a torn write
     /// for damage.
     DurableMarkTooEarly = "durable-mark-too-early" {
+        suite: "raft",
         layer: Persistence,
         difficulty: (Easy, because "each write of several records shows the bug"),
         rule: "Figure 2, persistent state; §5.5: a server restarts after a crash",
@@ -413,6 +461,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// A server does not store its identity at its first start. If the server later loses its log,
     /// the disk looks new. So the server starts with an empty log instead of refusing to start.
     IdentityNotWritten = "identity-not-written" {
+        suite: "raft",
         layer: Persistence,
         difficulty: (Easy, because "the first write shows the bug"),
         rule: "thesis 3.8: a server that lost its state cannot rejoin under its old identity",
@@ -421,6 +470,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// A server that rewrites its log does not mark the copied records as durable. So recovery
     /// mistakes damage to these records for a torn write.
     SealTooShort = "seal-too-short" {
+        suite: "raft",
         layer: Persistence,
         difficulty: (Easy, because "each rewritten log shows the bug"),
         rule: "thesis 3.8: a server that lost its state cannot rejoin under its old identity",
@@ -432,6 +482,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// A server accepts a peer whose disk is an old copy. The peer can then vote although it lacks
     /// entries that it acknowledged (thesis 3.8).
     OutdatedPeersHeard = "outdated-peers-heard" {
+        suite: "raft",
         layer: Persistence,
         difficulty: (Easy, because "one election after the loss shows the bug"),
         rule: "thesis 3.8: a server that lost its state cannot rejoin under its old identity",
@@ -439,6 +490,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     }
     /// A follower that has lost entries votes as if it had never acknowledged them.
     VoteForgetsLostEntries = "vote-forgets-lost-entries" {
+        suite: "raft",
         layer: Persistence,
         difficulty: (Medium, because "the leader must fail between the loss and its repair"),
         rule: "thesis 3.8; §5.4.1: the vote protects committed entries",
@@ -446,6 +498,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     }
     /// A follower campaigns although it still lacks entries that it has acknowledged.
     CampaignWithoutLostEntries = "campaign-without-lost-entries" {
+        suite: "raft",
         layer: Persistence,
         difficulty: (Medium, because "the leader must fail between the loss and its repair"),
         rule: "thesis 3.8; Figure 3, Leader Completeness",
@@ -454,6 +507,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// A follower has lost entries that it acknowledged. After it accepts the next AppendEntries,
     /// it acts as if it had all these entries again, even if some are still missing.
     LossForgottenTooEarly = "loss-forgotten-too-early" {
+        suite: "raft",
         layer: Persistence,
         difficulty: (Medium, because "the leader must fail during the repair"),
         rule: "thesis 3.8; Figure 3, Leader Completeness",
@@ -462,93 +516,15 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// A server checks only the boot number of a peer, not the token of the boot. A peer with an
     /// old disk passes this check after enough restarts.
     BootNumberTrusted = "boot-number-trusted" {
+        suite: "raft",
         layer: Persistence,
         difficulty: (Medium, because "the peer must start while no other server can hear it"),
         rule: "thesis 3.8: a server that lost its state cannot rejoin under its old identity",
         directed: ("old-disk-that-started-alone", "leader-completeness"),
     }
-
-    ; OF_READS
-    // Only the reads of a service show these: the suite of `kvraft` has their scenarios.
-
-    /// A leader uses its commit index for a read before it has committed an entry of its term
-    /// (thesis 6.4, step 1).
-    ReadIndexBeforeTermCommit = "read-index-before-term-commit" {
-        layer: Replication,
-        difficulty: Easy,
-        rule: "thesis 6.4, step 1; §8",
-        directed: none,
-    }
-    /// A leader starts its lease when the replies to a heartbeat arrive, not when it sent the
-    /// heartbeat (thesis 6.4.1).
-    LeaseFromReceipt = "lease-from-receipt" {
-        layer: Replication,
-        difficulty: Medium,
-        rule: "thesis 6.4.1",
-        directed: none,
-    }
-    /// A lease is as long as the election timeout, without an allowance for clocks that run at
-    /// different rates (thesis 6.4.1).
-    LeaseIgnoresDrift = "lease-ignores-drift" {
-        layer: Replication,
-        difficulty: (Medium, because "another server must win an election just before the lease \
-            ends, as for `lease-from-receipt`"),
-        rule: "thesis 6.4.1: bounded clock drift",
-        directed: none,
-    }
-    /// A server acknowledges a heartbeat, which extends the leader's lease. The server then
-    /// restarts, and votes before this lease has expired.
-    RestartedVoterVotes = "restarted-voter-votes" {
-        layer: Replication,
-        difficulty: (Medium, because "a voter must restart while a candidate waits for its vote"),
-        rule: "thesis 6.4.1, 4.2.3: abstain for an election timeout",
-        directed: none,
-    }
-    /// A leader gives up a leadership transfer and uses its lease again. But its TimeoutNow request
-    /// can still arrive, and the successor can then win an election during this lease (thesis
-    /// 6.4.1).
-    LeaseAfterTransfer = "lease-after-transfer" {
-        layer: Replication,
-        difficulty: (Hard, because "the request must arrive more than an election timeout late, \
-            and a read must follow at once"),
-        rule: "thesis 6.4.1: a transfer needs no election timeout",
-        directed: none,
-    }
-    /// A follower receives a read index and answers the read at once, before its service has
-    /// applied the log up to this index (thesis 6.4, step 4).
-    FollowerReadBeforeApply = "follower-read-before-apply" {
-        layer: Replication,
-        difficulty: (Easy, because "one read at a follower that lags shows the bug"),
-        rule: "thesis 6.4, step 4",
-        directed: none,
-    }
-    /// When a follower asks for a read index, the leader returns the commit index without
-    /// confirming its leadership (thesis 6.4, step 3).
-    FollowerIndexUnconfirmed = "follower-index-unconfirmed" {
-        layer: Replication,
-        difficulty: (Medium, because "the follower and the deposed leader must be on the same side \
-            of a partition"),
-        rule: "thesis 6.4, step 3",
-        directed: none,
-    }
-    /// A follower asks the leader for a read index. A late reply to an earlier request then
-    /// arrives, and the follower uses the index from this reply. But the leader may have committed
-    /// more entries since that reply.
-    EarlierReadIndexAccepted = "earlier-read-index-accepted" {
-        layer: Replication,
-        difficulty: (Medium, because "the reply to one request must arrive after the next request"),
-        rule: "thesis 6.4, step 2: the index is determined after the read has begun",
-        directed: none,
-    }
 }
 
 impl Bug {
-    /// Every bug that can be planted in Raft: [`Bug::OF_BASIC_RAFT`] and [`Bug::OF_MEMBERSHIP`],
-    /// which the suite `raft` finds, and [`Bug::OF_READS`], which only the reads of a service show.
-    pub fn all() -> impl Iterator<Item = Bug> {
-        Bug::OF_BASIC_RAFT.iter().chain(Bug::OF_READS).chain(Bug::OF_MEMBERSHIP).copied()
-    }
-
     /// The same bug in the persister, if the mistake is made there.
     pub(super) fn in_persister(self) -> Option<PersisterBug> {
         match self {

@@ -214,7 +214,7 @@ impl Raft {
         self.may_change(change)?;
         let changed = self.membership().with(change)?;
         if changed.voters == self.membership().voters
-            || bug!(self.tuning, procedures::EARLIER_REPLY_COUNTS_AS_ALIVE)
+            || bug!(in self.tuning, EarlierReplyCountsAsAlive)
         {
             return Ok(());
         }

@@ -222,7 +222,7 @@ impl Raft {
 
     /// Whether a majority has answered this round or a later one.
     fn is_answered(&self, round: u64) -> bool {
-        bug!(self.tuning, stale::EARLIER_ROUND_CONFIRMS => let round = round - 1);
+        bug!(in self.tuning, EarlierRoundConfirms => let round = round - 1);
         let has_answered = |node: NodeId| {
             let progress = self.leader.progress.get(&node);
             node == self.config.me || progress.is_some_and(|progress| progress.round >= round)
@@ -316,7 +316,7 @@ impl Raft {
         let requests = &mut self.volatile.read_requests;
         requests.last += 1;
         let number = requests.last;
-        bug!(self.tuning, stale::READ_NUMBERS_RESTART => let number = id);
+        bug!(in self.tuning, ReadNumbersRestart => let number = id);
         requests.unanswered.push(ReadRequest { number, id, began: now, sent: now });
         self.request_read_index(leader, number);
     }

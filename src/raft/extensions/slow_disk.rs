@@ -30,7 +30,7 @@ impl Raft {
             return;
         }
         self.disk_check = DiskCheck { at: self.now, stored: self.stored_by_others() };
-        bug!(self.tuning, syncs::HUNG_LEADER_STAYS => return);
+        bug!(in self.tuning, HungLeaderStays => return);
         if self.persistent.log.durable() >= stored || self.leader.transfer.is_some() {
             return;
         }

@@ -189,7 +189,7 @@ impl Raft {
         if snapshot.last != reply.snapshot {
             return;
         }
-        if !bug!(self.tuning, links::TRANSFER_TIMED_FROM_START) {
+        if !bug!(in self.tuning, TransferTimedFromStart) {
             *unanswered = 0;
         }
         if reply.done {

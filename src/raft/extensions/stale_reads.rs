@@ -36,7 +36,7 @@ impl Raft {
         if index < self.volatile.commit_index.max(Index(1)) {
             return;
         }
-        bug!(self.tuning, pairs::AGE_FROM_OWN_COMMIT_INDEX => let index = self.view().commit);
+        bug!(in self.tuning, AgeFromOwnCommitIndex => let index = self.view().commit);
         self.learn_commit_index(index, self.now);
     }
 

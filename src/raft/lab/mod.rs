@@ -75,18 +75,9 @@ pub(crate) fn config(setup: &PeerSetup) -> Config {
         chunk: knobs.chunk.into(),
         max_unapplied: knobs.max_unapplied.into(),
         max_uncommitted: knobs.max_pending.map_or(defaults.max_uncommitted, u64::from),
-        bug: setup
-            .bug
-            .as_deref()
-            .and_then(|name| bugs().into_iter().find(|bug| bug.name() == name)),
+        bug: setup.bug.as_deref().and_then(Bug::named),
         ..defaults
     }
-}
-
-/// The bugs that the suite `raft` can find. [`Bug::OF_READS`] are not among them: they show up only
-/// in the reads of a service.
-fn bugs() -> Vec<Bug> {
-    [Bug::OF_BASIC_RAFT, Bug::OF_MEMBERSHIP].concat()
 }
 
 impl SystemUnderTest for ShardlabRaft {
@@ -182,7 +173,7 @@ impl SystemUnderTest for ShardlabRaft {
     sim_model::released_option_methods!(SystemUnderTest);
 
     fn bugs(&self) -> Vec<BugInfo> {
-        [Bug::cards(&bugs()), crate::bugs::cards("raft")].concat()
+        crate::bugs::cards("raft")
     }
 }
 

@@ -96,7 +96,7 @@ impl RingClerk {
     fn merge(&self, config: &Arc<RingConfig>, pages: NodePages) -> RingPage {
         let unfinished = pages.iter().filter(|(_, page)| page.has_more);
         let ends = unfinished.filter_map(|(_, page)| Some(page.objects.last()?.0.clone()));
-        let next = if bug!(self.env.tuning(), operations::SCAN_FOLLOWS_LONGEST_PAGE) {
+        let next = if bug!(in self.env.tuning(), ScanFollowsLongestPage) {
             ends.max()
         } else {
             ends.min()

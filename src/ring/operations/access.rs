@@ -65,14 +65,14 @@ impl RingAccess {
 
     /// Lets scans meet each acknowledged write, unless the operator chooses `r`.
     pub fn for_backup(self, r: Option<usize>) -> RingAccess {
-        let enough = if bug!(self.env.tuning(), operations::BACKUP_READS_ONE_HOME) {
+        let enough = if bug!(in self.env.tuning(), BackupReadsOneHome) {
             1
         } else {
             self.config.n - self.config.quorums.w + 1
         };
         let needs_fallbacks = r.is_none()
             && self.config.quorums.sloppy
-            && !bug!(self.env.tuning(), operations::BACKUP_MISSES_SILENT_FALLBACKS);
+            && !bug!(in self.env.tuning(), BackupMissesSilentFallbacks);
         let reach = if needs_fallbacks { ScanReach::MovingHints } else { ScanReach::Homes };
         RingAccess { reach, ..self.for_scan(r.or(Some(enough))) }
     }

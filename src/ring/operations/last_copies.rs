@@ -72,7 +72,7 @@ impl RingSurvey {
         let all = BTreeSet::from_iter(unreliable.map(|it| *it.0).chain(lost.iter().copied()));
         let n = ring.config.n;
         let quorums = ring.config.quorums;
-        let w = if bug!(ring.env.tuning(), operations::N_COPIES_ASSUMED) { n } else { quorums.w };
+        let w = if bug!(in ring.env.tuning(), NCopiesAssumed) { n } else { quorums.w };
         let [certain, possible] = [n, w].map(|it| view.share_with_homes(&all, it));
         let what = if certain > 0.0 && certain < possible {
             let certain = percent(certain);

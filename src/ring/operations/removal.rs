@@ -33,7 +33,7 @@ pub async fn remove(
     check_members(&ring, &survey, &in_ring)?;
     let risk = survey.risk_without(&ring, &in_ring).filter(|_| !in_ring.is_empty());
     if let Some(risk) = &risk
-        && !(accept_loss || bug!(ring.env.tuning(), operations::REMOVAL_DROPS_LAST_COPIES))
+        && !(accept_loss || bug!(in ring.env.tuning(), RemovalDropsLastCopies))
     {
         return refuse(format!(
             "{risk}: start {} again, or give up these writes with --accept-loss",

@@ -27,13 +27,13 @@ pub async fn replace(
     let silent = peers.iter().copied().find(|peer| !survey.replies(*peer));
     if ring.config.n == 1 || !peers.iter().any(|peer| survey.replies(*peer)) {
         return refuse(format!("no running node has copies of the keys of {id}"));
-    } else if !bug!(ring.env.tuning(), operations::REPLACE_STOPS_BEFORE_CHECK) {
+    } else if !bug!(in ring.env.tuning(), ReplaceStopsBeforeCheck) {
         site.check_files_can_move(id)?;
     }
     let keeps_writes = !accept_loss && (survey.replies(id) || site.has_files(id));
     if keeps_writes {
         check_other_copies(&ring, &survey, id, silent)?;
-        if survey.replies(id) && !bug!(ring.env.tuning(), operations::REPLACE_BEFORE_PEERS_EQUAL) {
+        if survey.replies(id) && !bug!(in ring.env.tuning(), ReplaceBeforePeersEqual) {
             pass_keys_on(site, id, peers.clone()).await?;
         }
     }
@@ -59,7 +59,7 @@ pub async fn replace(
     }
     wait_until(site, &format!("{id} has its keys"), |statuses| {
         let remaining = remaining_differences(statuses, id, &mut peers);
-        if bug!(ring.env.tuning(), operations::REPLACE_ENDS_AT_FIRST_PEER)
+        if bug!(in ring.env.tuning(), ReplaceEndsAtFirstPeer)
             && peers != peers_of(id, &survey.statuses)
         {
             return Ok(None);
@@ -76,7 +76,7 @@ fn check_other_copies(
     id: NodeId,
     silent: Option<NodeId>,
 ) -> Result<(), ProcedureError> {
-    let risk = if bug!(ring.env.tuning(), operations::REPLACE_DROPS_LAST_COPIES) {
+    let risk = if bug!(in ring.env.tuning(), ReplaceDropsLastCopies) {
         None
     } else {
         survey.risk_without(ring, &[id].into())
@@ -130,12 +130,10 @@ async fn confirm_peers(
     let peers = Vec::from_iter(peers.iter().copied().filter(|peer| first.replies(*peer)));
     let second = RingSurvey::of(ring, &peers).await;
     match peers.iter().find(|peer| !second.has_stayed(**peer, first)) {
-        Some(peer) if !bug!(ring.env.tuning(), operations::REPLACE_IGNORES_OTHER_REPLACE) => {
-            refuse(format!(
-                "{peer} has stopped or restarted meanwhile; replace one node at a time, and repeat \
+        Some(peer) if !bug!(in ring.env.tuning(), ReplaceIgnoresOtherReplace) => refuse(format!(
+            "{peer} has stopped or restarted meanwhile; replace one node at a time, and repeat \
                  the command"
-            ))
-        }
+        )),
         _ => Ok(()),
     }
 }

@@ -186,8 +186,7 @@ impl RingStorage {
         // If the write replaces the log: how many of its records the old log has too.
         let mut repeated = None;
         match self.phase {
-            CheckpointPhase::Committing(_)
-                if bug!(node.tuning, operations::RECORDS_LOST_AT_CHECKPOINT) => {}
+            CheckpointPhase::Committing(_) if bug!(in node.tuning, RecordsLostAtCheckpoint) => {}
             CheckpointPhase::Committing(_) => encode_into(&mut self.later),
             CheckpointPhase::Committed => {
                 encoded = std::mem::take(&mut self.later);

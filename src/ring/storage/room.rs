@@ -57,7 +57,7 @@ impl LogSpace {
         let needed = if is_small { bytes } else { bytes + self.room.margin / 8 };
         is_small && !self.room.is_scarce()
             || self.env.blocking_disk().free_bytes().is_none_or(|free| free >= needed)
-            || bug!(self.env.tuning(), room::LOG_WRITE_IGNORES_FREE_SPACE)
+            || bug!(in self.env.tuning(), LogWriteIgnoresFreeSpace)
     }
 }
 
@@ -107,7 +107,7 @@ impl Doorkeeper<'_> {
         let stored = node.store.summary(key);
         let grows = !object.is_tombstone() && stored.is_none_or(|it| it.size <= bytes);
         let verdict = self.judge(node, bytes, grows.then_some(0));
-        bug!(node.tuning, room::FULL_NODE_DROPS_KNOWN_COPY => return verdict);
+        bug!(in node.tuning, FullNodeDropsKnownCopy => return verdict);
         let is_known = |own: &Object| own.context.includes(&object.context);
         let fits = verdict == RoomVerdict::Fits
             || node.store.get(key).is_some_and(|stored| is_known(&stored.object));

@@ -76,7 +76,7 @@ impl LeaderPatience {
     #[allow(unused_variables, reason = "only a planted bug uses `tuning`")]
     pub(super) fn weigh_hint(&mut self, leader: Option<NodeId>, tuning: &Tuning) -> Option<NodeId> {
         let was_late = leader.is_some_and(|it| self.timed_out.remove(&it));
-        if was_late && !bug!(tuning, syncs::CLERK_NEVER_WAITS_LONGER) {
+        if was_late && !bug!(in tuning, ClerkNeverWaitsLonger) {
             let earlier = if self.slow_leader == leader { self.misses } else { 0 };
             self.misses = earlier.saturating_add(1);
             self.slow_leader = leader;

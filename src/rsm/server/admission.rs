@@ -111,7 +111,7 @@ impl<M: StateMachine> Driver<M> {
         request: &labrpc::Request,
         command: CommandInfo,
     ) -> bool {
-        let adds = command.adds_data || bug!(self.env.tuning(), room::FULL_STORE_REFUSES_DELETES);
+        let adds = command.adds_data || bug!(in self.env.tuning(), FullStoreRefusesDeletes);
         let is_new = || !self.admission.unapplied.contains_key(&key);
         if !(self.admission.room.is_known() && adds && is_new() && self.node.state().1) {
             return true;
@@ -228,7 +228,7 @@ impl<M: StateMachine> Driver<M> {
         let search = self.admission.search.get_or_insert(SuccessorSearch { since: now, tries: 0 });
         // Whatever filled this disk may have filled the others too, so older reports do not count.
         let since = std::mem::replace(&mut search.since, now);
-        bug!(self.env.tuning(), room::HANDOVER_TRUSTS_OLD_REPORTS => let since = Time::ZERO);
+        bug!(in self.env.tuning(), HandoverTrustsOldReports => let since = Time::ZERO);
         let mut voters = self.node.membership().1.voters.clone();
         voters.retain(|voter| *voter != self.env.id());
         let spare_of = |voter: &NodeId| {

@@ -139,7 +139,7 @@ impl<M: StateMachine> Driver<M> {
                     self.answer_queries(readers);
                 }
                 Err(ProposeError::NoEntryOfTerm) => self.queued_barrier_reads.extend(readers),
-                Err(error) if bug!(self.env.tuning(), work::REFUSED_READS_KEEP_PLACES) => {
+                Err(error) if bug!(in self.env.tuning(), RefusedReadsKeepPlaces) => {
                     self.reads.count += readers.len();
                     self.reject_readers(&readers, error);
                 }
@@ -180,7 +180,7 @@ impl<M: StateMachine> Driver<M> {
     }
 
     fn answer_stale_query(&mut self, request: &labrpc::Request, query: &M::Query) {
-        let age = if bug!(self.env.tuning(), pairs::LEADER_STATES_NO_AGE) && self.node.state().1 {
+        let age = if bug!(in self.env.tuning(), LeaderStatesNoAge) && self.node.state().1 {
             std::time::Duration::ZERO
         } else {
             self.env.now().since(self.node.view().current_at)

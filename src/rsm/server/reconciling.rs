@@ -77,7 +77,7 @@ impl<M: StateMachine> Driver<M> {
                 self.reconciling.backoff = Some(self.env.sleep(NO_ROOM_BACKOFF));
                 continue;
             }
-            if bug!(self, ReconcilerNotInLog) || bug!(self, LocalClockExpiry) {
+            if bug!(self, ConfigNotInLog) || bug!(self, LocalClockExpiry) {
                 self.replica.apply(self.replica.applied(), &bytes);
                 continue;
             }

@@ -81,7 +81,7 @@ impl<M: StateMachine> Driver<M> {
             Waiter::Barrier(request) => self.respond(&request, rejection(error)),
             Waiter::Reconciler(command) => self.reject_background(command, error),
             Waiter::Readers(readers) => {
-                if !bug!(self.env.tuning(), work::LOST_BARRIER_BLOCKS_READS) {
+                if !bug!(in self.env.tuning(), LostBarrierBlocksReads) {
                     self.barrier_in_flight = false;
                 }
                 self.reject_readers(&readers, error);

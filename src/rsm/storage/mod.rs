@@ -321,7 +321,7 @@ impl Storage {
             }
             let tuning = storage.env.tuning();
             let chunk = match stored.file {
-                Some(_) if bug!(tuning, damage::DAMAGED_SNAPSHOT_SENT) => {
+                Some(_) if bug!(in tuning, DamagedSnapshotSent) => {
                     Ok(stored.encode(offset, length, &tuning))
                 }
                 Some(_) => {

@@ -61,11 +61,8 @@ impl Repair<'_> {
         }
         let memberships = [last, base].map(|id| log.membership_at(id));
         let members = memberships.into_iter().flatten().flat_map(|it| it.members());
-        let covers = if bug!(self.env.tuning(), damage::REPAIR_FROM_LAGGING_PEER) {
-            Index(1)
-        } else {
-            base.index
-        };
+        let covers =
+            if bug!(in self.env.tuning(), RepairFromLaggingPeer) { Index(1) } else { base.index };
         self.receive(why, self.download(members, covers)).await
     }
 

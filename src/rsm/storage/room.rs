@@ -112,8 +112,7 @@ impl RoomGauge {
 
     fn spare(&self) -> u64 {
         let free = self.claim.as_ref().map_or(self.free, |claim| claim.free);
-        let for_state =
-            if bug!(self.tuning, room::NO_ROOM_FOR_CHECKPOINT) { 0 } else { self.for_state };
+        let for_state = if bug!(in self.tuning, NoRoomForCheckpoint) { 0 } else { self.for_state };
         free.saturating_sub(self.spent + for_state + self.for_changes + self.margin)
     }
 }
@@ -123,7 +122,7 @@ impl Room {
         let disk = env.blocking_disk();
         let tuning = env.tuning();
         let margin = settings::ROOM_MARGIN_BYTES.limit(&tuning, MARGIN);
-        let free = if bug!(tuning, room::FREE_ROOM_IGNORED) { None } else { disk.free_bytes() };
+        let free = if bug!(in tuning, FreeRoomIgnored) { None } else { disk.free_bytes() };
         let gauge = free.map(|free| RoomGauge {
             disk,
             tuning,
@@ -210,7 +209,7 @@ impl Room {
     /// Whether these bytes fit if they may take three quarters of the floor.
     pub(super) fn fits_in_floor(&self, bytes: u64) -> bool {
         self.with(true, |it| {
-            bug!(it.tuning, room::FULL_FOLLOWER_REFUSES_NOOP => return false);
+            bug!(in it.tuning, FullFollowerRefusesNoop => return false);
             it.look();
             it.free >= bytes + COMMAND_OVERHEAD + it.margin / 16
         })
@@ -227,7 +226,7 @@ impl Room {
     /// would do so again.
     pub(crate) fn is_exhausted(&self) -> bool {
         self.with(false, |it| {
-            bug!(it.tuning, room::FULL_DISK_REMEMBERED => return it.refused > 0);
+            bug!(in it.tuning, FullDiskRemembered => return it.refused > 0);
             it.refused > 0 && it.measure(it.refused, RoomGauge::for_log) < it.refused
         })
     }

@@ -7,14 +7,14 @@
 mod machine;
 mod migration;
 
-use crate::bug_macros::bugs;
-use crate::rsm::bugs as rsm;
+pub(crate) use crate::bugs::{Bug, bug};
 
-bugs! { ($) shardkv ALL
+crate::bug_macros::bugs! {
     // Which group serves a shard.
 
     /// A group that gains a shard serves the shard at once, before the data arrives.
     ServeBeforeData = "serve-before-data" {
+        suite: "shardkv",
         layer: Shards,
         difficulty: Easy,
         rule: "the course, part 4B: linearizable while shards move",
@@ -24,6 +24,7 @@ bugs! { ($) shardkv ALL
     /// If the shard has moved in between, the group acknowledges a write that the new owner never
     /// sees.
     ServeAfterHandoff = "serve-after-handoff" {
+        suite: "shardkv",
         layer: Shards,
         difficulty: Easy,
         rule: "the course, part 4B: the log decides which group owns a shard",
@@ -31,6 +32,7 @@ bugs! { ($) shardkv ALL
     }
     /// A write to a shard that the group does not own creates the shard again.
     WriteRevivesDeletedShard = "write-revives-deleted-shard" {
+        suite: "shardkv",
         layer: Shards,
         difficulty: Medium,
         rule: "the course, part 4B: the log decides which group owns a shard",
@@ -38,6 +40,7 @@ bugs! { ($) shardkv ALL
     }
     /// While a group waits for a new shard, it stops serving all its other shards.
     StopTheWorld = "stop-the-world" {
+        suite: "shardkv",
         layer: Shards,
         difficulty: Easy,
         rule: "the course, part 4B, second challenge",
@@ -48,6 +51,7 @@ bugs! { ($) shardkv ALL
 
     /// A shard moves without its sessions: the new group executes a retried command again.
     DedupNotMigrated = "dedup-not-migrated" {
+        suite: "shardkv",
         layer: Shards,
         difficulty: Easy,
         rule: "the course, part 4B: duplicates are detected across moves",
@@ -55,6 +59,7 @@ bugs! { ($) shardkv ALL
     }
     /// A shard moves without the deadlines of its keys, so these keys never expire.
     TtlLostInMove = "ttl-lost-in-move" {
+        suite: "shardkv",
         layer: Shards,
         difficulty: Easy,
         rule: "a time to live moves with its key",
@@ -63,6 +68,7 @@ bugs! { ($) shardkv ALL
     /// A group that receives a shard writes each key of the shard again. So watchers receive these
     /// values a second time.
     WatchDuplicateAfterMove = "watch-duplicate-after-move" {
+        suite: "shardkv",
         layer: Shards,
         difficulty: Easy,
         rule: "a watcher receives every change once, in order",
@@ -71,6 +77,7 @@ bugs! { ($) shardkv ALL
     /// A group sends a shard before adopting the configuration that takes the shard away. So the
     /// group still writes to a shard that it has already sent.
     PullFromUnreadySource = "pull-from-unready-source" {
+        suite: "shardkv",
         layer: Shards,
         difficulty: Easy,
         rule: "the course, part 4B: a group stops writing to a shard before sending it",
@@ -79,6 +86,7 @@ bugs! { ($) shardkv ALL
     /// While a group waits for a new shard, it sends no shards to other groups. So two groups that
     /// exchange shards deadlock.
     MutualPullDeadlock = "mutual-pull-deadlock" {
+        suite: "shardkv",
         layer: Shards,
         difficulty: Easy,
         rule: "the course, part 4B: groups exchange shards without a deadlock",
@@ -88,6 +96,7 @@ bugs! { ($) shardkv ALL
     /// leader finds the new configuration in its log, and does not ask. So if the leader changes
     /// during a move, the next leader does not continue the move.
     MigrationTaskLost = "migration-task-lost" {
+        suite: "shardkv",
         layer: Shards,
         difficulty: Medium,
         rule: "the course, part 4B: migration survives any restart",
@@ -99,6 +108,7 @@ bugs! { ($) shardkv ALL
     /// A group adopts the latest configuration and skips those before it, so it can ask the wrong
     /// group for a shard that has moved twice.
     SkipConfigs = "skip-configs" {
+        suite: "shardkv",
         layer: Shards,
         difficulty: Easy,
         rule: "the course, part 4B: configurations one at a time, in order",
@@ -106,6 +116,7 @@ bugs! { ($) shardkv ALL
     }
     /// A leader applies new configurations and shards to its own state without a log entry.
     ConfigNotInLog = "config-not-in-log" {
+        suite: "shardkv",
         layer: Shards,
         difficulty: Easy,
         rule: "the course, part 4B: all replicas change configuration at the same point in the log",
@@ -117,6 +128,7 @@ bugs! { ($) shardkv ALL
     /// A group receives the last piece of a shard, and at once tells the previous owner to delete
     /// the shard. The group has not yet committed this piece to its own log.
     DeleteBeforeInstall = "delete-before-install" {
+        suite: "shardkv",
         layer: Shards,
         difficulty: Easy,
         rule: "the course, part 4B, first challenge",
@@ -125,6 +137,7 @@ bugs! { ($) shardkv ALL
     /// A shard leaves a group and later returns. A late request to delete the frozen copy from the
     /// first move then also erases the returned shard.
     StaleDelete = "stale-delete" {
+        suite: "shardkv",
         layer: Shards,
         difficulty: Easy,
         rule: "the course, part 4B, first challenge",
@@ -132,6 +145,7 @@ bugs! { ($) shardkv ALL
     }
     /// A group never deletes the shards that moved away.
     ShardNeverGced = "shard-never-gced" {
+        suite: "shardkv",
         layer: Shards,
         difficulty: Easy,
         rule: "the course, part 4B, first challenge",
@@ -143,6 +157,7 @@ bugs! { ($) shardkv ALL
     /// A group installs a shard and then fetches the shard again. The second copy erases all writes
     /// that the group executed in between.
     ShardFetchedAgain = "shard-fetched-again" {
+        suite: "shardkv",
         layer: Shards,
         difficulty: (Easy, because "every move of a shard shows the bug"),
         rule: "the course, part 4B: a shard that a group serves changes only through its clients",
@@ -151,6 +166,7 @@ bugs! { ($) shardkv ALL
     /// A group that adopts a configuration also freezes the shards that it keeps, so that no group
     /// serves them.
     KeptShardFrozen = "kept-shard-frozen" {
+        suite: "shardkv",
         layer: Shards,
         difficulty: (Easy, because "the bug shows whenever a group keeps a shard in a new \
             configuration"),
@@ -160,6 +176,7 @@ bugs! { ($) shardkv ALL
     /// The group that has received a shard asks the previous owner to delete the frozen copy. If no
     /// reply arrives in time, the group assumes that the copy is gone, and does not ask again.
     DeletionPresumed = "deletion-presumed" {
+        suite: "shardkv",
         layer: Shards,
         difficulty: (Medium, because "the previous owner must be unreachable between two steps of \
             a move"),
@@ -172,6 +189,7 @@ bugs! { ($) shardkv ALL
     /// While a group is still receiving a shard, the group answers scans as if this shard were
     /// empty. So a scan silently leaves out keys.
     ScanSkipsIncoming = "scan-skips-incoming-shard" {
+        suite: "shardkv",
         layer: Shards,
         difficulty: Medium,
         rule: "the course, part 4B: linearizable while shards move",
@@ -184,6 +202,7 @@ bugs! { ($) shardkv ALL
     /// group. The only exception is the initial configuration 0: it lists no groups, but the group
     /// keeps polling.
     NonMemberStopsPolling = "non-member-stops-polling" {
+        suite: "shardkv",
         layer: Shards,
         difficulty: (Easy, because "every group that joins after the first configuration shows the \
             bug"),
@@ -196,6 +215,7 @@ bugs! { ($) shardkv ALL
     /// A shard ignores the token of a command, and recognizes retries only by their session. If a
     /// program repeats the command through another clerk, the shard executes the command again.
     TokenIgnored = "token-ignored" {
+        suite: "shardkv",
         layer: Shards,
         difficulty: (Easy, because "every repeated command shows the bug"),
         rule: "a command with a token is executed once, whichever client sends it",
@@ -203,25 +223,10 @@ bugs! { ($) shardkv ALL
     }
     /// A group deletes its copy of a shard, but the keys of the shard stay in the engine.
     DeletedShardLeavesKeys = "deleted-shard-leaves-keys" {
+        suite: "shardkv",
         layer: Shards,
         difficulty: (Easy, because "every checkpoint after a deletion shows the bug"),
         rule: "the course, challenge 1: a group deletes the shards that it no longer owns",
         directed: ("shard-moves-between-engines", "snapshot-matches-log"),
-    }
-}
-
-impl Bug {
-    /// The same bug in [`crate::rsm`], if the mistake is made there.
-    pub fn in_rsm(self) -> Option<rsm::Bug> {
-        match self {
-            Bug::ConfigNotInLog => Some(rsm::Bug::ReconcilerNotInLog),
-            Bug::DeletedShardLeavesKeys => Some(rsm::Bug::DroppedTableStays),
-            _ => None,
-        }
-    }
-
-    /// The bug with this name.
-    pub fn of_name(name: &str) -> Option<Bug> {
-        Bug::ALL.iter().copied().find(|bug| bug.name() == name)
     }
 }

@@ -121,8 +121,7 @@ impl Clerk {
             let asked = limit.min(page.asked + 2 * missing + 2);
             cursor.pages[shard] = self.read_page(&cursor, shard, asked, &mut deadline).await?;
         }
-        let is_cut =
-            cursor.shortest().is_some() && !bug!(self.env.tuning(), limits::SHORT_PAGE_MERGED);
+        let is_cut = cursor.shortest().is_some() && !bug!(in self.env.tuning(), ShortPageMerged);
         Ok(cursor.take(if is_cut { limit.min(cursor.complete_keys()) } else { limit }))
     }
 

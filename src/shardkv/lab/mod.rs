@@ -24,12 +24,12 @@ use labrpc::{Env, Kind, NodeId, Time};
 use sim_model::OperatedCluster;
 use sim_model::history::{Call, Reply};
 use sim_model::plan::Knobs;
+use sim_model::system::PeerSetup;
 use sim_model::system::controller::{Controller, ControllerSystem};
 use sim_model::system::kv::{
     CallError, ChangesReply, ChangesRequest, ClerkReply, ClerkSetup, KvClerk, KvSystem,
     LogPosition, LoggedOperation, ReplicaReply,
 };
-use sim_model::system::{BugInfo, PeerSetup};
 use std::time::Duration;
 
 /// This repository's sharded store, for [`adapter::SimAdapter`].
@@ -59,7 +59,7 @@ fn config(env: &Env, setup: &PeerSetup) -> GroupConfig {
     let timing = Timing { retry_policy, window, ..Timing::default() };
     let mut config =
         GroupConfig { raft, options, service, settings, masters: masters.into(), timing };
-    config.plant(setup.bug.as_deref().and_then(Bug::of_name));
+    config.plant(setup.bug.as_deref().and_then(Bug::named));
     config
 }
 
@@ -101,10 +101,6 @@ impl LabService for ShardlabShards {
     /// The tag of a snapshot tells whether it belongs to a group or to the controller.
     fn digest_of_snapshot(content: &[u8]) -> Result<u64, Malformed> {
         digest_of_snapshot(content).or_else(|_| shardmaster::digest_of_snapshot(content))
-    }
-
-    fn bugs() -> Vec<BugInfo> {
-        Bug::cards(Bug::ALL)
     }
 
     fn as_kv(&self) -> Option<&dyn KvSystem> {

@@ -1,7 +1,7 @@
 //! The effect of each command on a group.
 
 use crate::kvraft::operation as kv;
-use crate::rsm::machine::StateMachine;
+use crate::rsm::machine::{OwnSessions, StateMachine};
 use crate::rsm::replica::through_snapshot;
 use crate::rsm::sessions::{ApplyOutcome, SessionId};
 #[cfg(feature = "zoo")]

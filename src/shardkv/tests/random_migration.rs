@@ -3,7 +3,7 @@
 //! may remain.
 
 use super::machine::{Group, SHARDS, append, configuration, settings};
-use crate::rsm::machine::StateMachine;
+use crate::rsm::machine::{OwnSessions, StateMachine};
 use crate::rsm::sessions::{ApplyOutcome, SessionId};
 use crate::shardkv::bugs::Bug;
 use crate::shardkv::operation::{GroupAnswer, GroupCommand, GroupQuery, GroupReply};

@@ -6,15 +6,15 @@
 mod machine;
 
 pub(super) use self::machine::{assign_from_scratch, assign_in_hash_order};
-use crate::bug_macros::bugs;
-use crate::rsm::bugs as rsm;
+pub(crate) use crate::bugs::{Bug, bug};
 
-bugs! { ($) shardmaster ALL
+crate::bug_macros::bugs! {
     // Rebalancing.
 
     /// The controller iterates over a hash table to choose the groups that get an extra shard. The
     /// order differs between servers (§2: state machines are deterministic).
     RebalanceNondeterministic = "rebalance-nondeterministic" {
+        suite: "shardmaster",
         layer: Controller,
         difficulty: Easy,
         rule: "§2: state machines are deterministic",
@@ -23,6 +23,7 @@ bugs! { ($) shardmaster ALL
     /// The controller assigns all shards from scratch at each join or leave. The result is
     /// balanced, but more shards move than necessary.
     RebalanceNotMinimal = "rebalance-not-minimal" {
+        suite: "shardmaster",
         layer: Controller,
         difficulty: Easy,
         rule: "the course, part 4A: as few moves as possible",
@@ -30,6 +31,7 @@ bugs! { ($) shardmaster ALL
     }
     /// The controller rebalances the shards after each Move, and so can undo the Move.
     MoveUndone = "move-undone" {
+        suite: "shardmaster",
         layer: Controller,
         difficulty: Easy,
         rule: "the course, part 4A: Move",
@@ -40,6 +42,7 @@ bugs! { ($) shardmaster ALL
 
     /// A group that is already a member can join again, which creates a new configuration.
     DupJoin = "dup-join" {
+        suite: "shardmaster",
         layer: Controller,
         difficulty: Easy,
         rule: "the course, part 4A: Join of new groups",
@@ -47,6 +50,7 @@ bugs! { ($) shardmaster ALL
     }
     /// Two configurations share a table, so a change to the new one also changes the old one.
     HistoryAliasing = "history-aliasing" {
+        suite: "shardmaster",
         layer: Controller,
         difficulty: Easy,
         rule: "the course, part 4A: Query of an old configuration",
@@ -55,25 +59,10 @@ bugs! { ($) shardmaster ALL
     /// A server that believes it is the leader answers queries from its state without confirming
     /// its leadership (§8: it may have been deposed).
     QueryLatestStale = "query-latest-stale" {
+        suite: "shardmaster",
         layer: Controller,
         difficulty: Medium,
         rule: "§8: a leader may have been deposed",
         directed: ("master-query-at-a-deposed-leader", "configurations"),
-    }
-}
-
-impl Bug {
-    /// The same bug in [`crate::rsm`], if the mistake is made there.
-    pub fn in_rsm(self) -> Option<rsm::Bug> {
-        match self {
-            // Old configurations never change, so only an answer with the latest one can be stale.
-            Bug::QueryLatestStale => Some(rsm::Bug::LocalRead),
-            _ => None,
-        }
-    }
-
-    /// The bug with this name.
-    pub fn of_name(name: &str) -> Option<Bug> {
-        Bug::ALL.iter().copied().find(|bug| bug.name() == name)
     }
 }

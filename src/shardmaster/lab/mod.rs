@@ -12,11 +12,11 @@ use crate::rsm::{Failure, Malformed, Observer, RetryPolicy};
 use futures::future::BoxFuture;
 use labrpc::{Env, Kind, NodeId, Time};
 use sim_model::plan::Knobs;
+use sim_model::system::PeerSetup;
 use sim_model::system::controller::{
     Controller, ControllerReply, ControllerRequest, ControllerSystem,
 };
 use sim_model::system::kv::{CallError, ClerkSetup};
-use sim_model::system::{BugInfo, PeerSetup};
 
 /// This repository's shard controller, for [`adapter::SimAdapter`].
 pub struct ShardlabMaster;
@@ -25,7 +25,7 @@ pub(crate) fn config(env: &Env, setup: &PeerSetup) -> MasterConfig {
     let (raft, options, service) = adapter::config(env, setup);
     let settings = MasterSettings { shards: setup.knobs.shards, ..MasterSettings::default() };
     let mut config = MasterConfig { raft, options, service, settings };
-    config.plant(setup.bug.as_deref().and_then(Bug::of_name));
+    config.plant(setup.bug.as_deref().and_then(Bug::named));
     config
 }
 
@@ -44,10 +44,6 @@ impl LabService for ShardlabMaster {
 
     fn digest_of_snapshot(content: &[u8]) -> Result<u64, Malformed> {
         digest_of_snapshot(content)
-    }
-
-    fn bugs() -> Vec<BugInfo> {
-        Bug::cards(Bug::ALL)
     }
 
     fn as_controller(&self) -> Option<&dyn ControllerSystem> {

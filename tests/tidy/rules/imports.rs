@@ -69,21 +69,6 @@ const PRIMITIVES: &[&str] = &[
     "u32", "u64", "u128", "usize",
 ];
 
-/// The files of `src/bugs`. In `bug!`, they look like crates too.
-const KINDS_OF_BUGS: &[&str] = &[
-    "commands",
-    "damage",
-    "limits",
-    "links",
-    "pairs",
-    "space",
-    "pipelines",
-    "procedures",
-    "stale",
-    "syncs",
-    "work",
-];
-
 /// Checks a file.
 pub fn check(source: &Source, code: &Code, report: Report<'_>) {
     let Some(area) = area::of(&source.path) else {
@@ -121,7 +106,6 @@ fn impure(path: &Path) -> Option<&'static str> {
     let is_type = first.starts_with(char::is_uppercase);
     if path.segments.len() == 1
         || is_type
-        || KINDS_OF_BUGS.contains(&first)
         || PRIMITIVES.contains(&first)
         || PURE.iter().any(|pure| path.reaches(pure))
     {
@@ -136,12 +120,12 @@ fn local(path: &Path) -> Option<&'static str> {
     let [_, lab, name, ..] = &*path.segments else {
         return Some("a pure file imports single files, not the whole lab");
     };
+    if lab == "bugs" {
+        // The table of planted bugs is data.
+        return None;
+    }
     if name == "*" || name.starts_with(char::is_uppercase) {
         return Some("a pure file imports a name from the file that defines it, not from mod.rs");
-    }
-    if lab == "compat" && path.segments.last().is_some_and(|last| last == "*") {
-        // Re-exports the old names of the file's own items.
-        return None;
     }
     let inner = path.segments.get(3).map(|inner| format!("src/{lab}/{name}/{inner}.rs"));
     let inner = inner.filter(|file| crate::repository().join(file).exists());
@@ -237,13 +221,6 @@ fn the_labs_do_not_import_real_nodes() {
         [3],
         "nodes get the time from their environment"
     );
-}
-
-#[test]
-fn a_pure_file_re_exports_its_old_names_and_imports_none() {
-    let code = "pub use crate::compat::api::items::raft_message::*;\n\
-                use crate::compat::api::items::raft::Asked;";
-    assert_eq!(caught("imports", "src/raft/message.rs", code), [2]);
 }
 
 #[test]
