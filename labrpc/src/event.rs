@@ -106,14 +106,46 @@ pub enum EntryPayload {
     Membership(Box<Members>),
 }
 
-/// The membership of a cluster (thesis 4). Both lists are in ascending order, except for the voters
-/// of a [joint](Members::joint) configuration.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Hash)]
+/// The membership of a cluster (thesis 4). All lists are in ascending order.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Members {
     /// Servers that vote and that count towards a commit quorum.
     pub voters: Vec<NodeId>,
     /// Servers that receive the log but do not count towards any quorum.
     pub learners: Vec<NodeId>,
+    /// In a joint configuration (§6), the old sets of voters. Each decision then also needs a
+    /// quorum of each of them.
+    pub outgoing: Vec<Vec<NodeId>>,
+}
+
+impl Members {
+    /// A configuration with one set of voters.
+    pub fn new(voters: Vec<NodeId>, learners: Vec<NodeId>) -> Members {
+        Members { voters, learners, outgoing: Vec::new() }
+    }
+
+    /// A configuration with these sets of voters, the old set first. Empty sets are left out.
+    pub fn joint(mut sets: Vec<Vec<NodeId>>, mut learners: Vec<NodeId>) -> Members {
+        sets.retain(|set| !set.is_empty());
+        sets.iter_mut().chain([&mut learners]).for_each(|set| set.sort());
+        Members { voters: sets.pop().unwrap_or_default(), learners, outgoing: sets }
+    }
+
+    /// All sets of voters, the old set first.
+    pub fn voter_sets(&self) -> impl Iterator<Item = &[NodeId]> {
+        self.outgoing.iter().chain([&self.voters]).map(Vec::as_slice)
+    }
+
+    /// Whether the node is in any set of voters.
+    pub fn has_voter(&self, node: NodeId) -> bool {
+        self.voter_sets().any(|set| set.contains(&node))
+    }
+}
+
+impl std::hash::Hash for Members {
+    fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
+        self.voter_sets().chain([&self.learners[..]]).for_each(|set| set.hash(state));
+    }
 }
 
 impl fmt::Display for Members {

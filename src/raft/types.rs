@@ -102,7 +102,7 @@ impl Membership {
 
 impl From<Membership> for labrpc::Members {
     fn from(Membership { voters, learners }: Membership) -> labrpc::Members {
-        labrpc::Members { voters, learners }
+        labrpc::Members::new(voters, learners)
     }
 }
 

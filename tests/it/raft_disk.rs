@@ -80,7 +80,7 @@ fn from_hex(text: &str) -> Vec<u8> {
 #[test]
 fn known_bytes_are_decoded_as_described() {
     let files = Files::from(DISK.map(|(name, text)| (name.to_string(), from_hex(text))));
-    let members = Members { voters: [1, 2, 3].map(NodeId).into(), learners: vec![NodeId(4)] };
+    let members = Members::new([1, 2, 3].map(NodeId).into(), vec![NodeId(4)]);
     let expected = Recovered {
         term: Term(7),
         vote: None,

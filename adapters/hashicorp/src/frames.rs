@@ -65,7 +65,7 @@ pub fn decode(message: &Bytes) -> GuestFrame {
 
 pub fn members(voters: u64, learners: u64) -> Members {
     let nodes = |set: u64| (0..u64::BITS).filter(|id| set >> id & 1 == 1).map(NodeId).collect();
-    Members { voters: nodes(voters), learners: nodes(learners) }
+    Members::new(nodes(voters), nodes(learners))
 }
 
 /// The entry of a frame. Its `extra` is the frame without a command.

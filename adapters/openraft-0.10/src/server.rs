@@ -48,7 +48,7 @@ pub(crate) async fn boot(env: Env, setup: PeerSetup) -> Result<Booted, String> {
 
 /// With `Raft::initialize`, entry 0 would have another id on each server. The checks demand one.
 async fn store_first_members(parts: &ServerParts) {
-    let members = Members { voters: parts.setup.voters.clone(), learners: Vec::new() };
+    let members = Members::new(parts.setup.voters.clone(), Vec::new());
     let payload = EntryPayload::Membership(members.into());
     let entry = StoredEntry { id: LogId::default(), payload, extra: Bytes::new() };
     parts.append(std::iter::once(entry));

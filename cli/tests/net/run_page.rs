@@ -59,7 +59,7 @@ fn expected(node: NodeId, sample: &StateSample) -> BTreeMap<String, Option<Strin
         format!("{} {}", log.base.0, Vec::from_iter(entries).join(" "))
     };
     let learners = configuration.members.minus(configuration.voters).iter().collect();
-    let members = Members { voters: configuration.voters.iter().collect(), learners }.to_string();
+    let members = Members::new(configuration.voters.iter().collect(), learners).to_string();
     let (memory, disk) = (server.memory.as_ref(), &server.durable);
     let fields = [
         ("role", memory.map(|it| format!("{:?}", it.role).to_lowercase().replace("pre", "pre-"))),

@@ -16,7 +16,6 @@
 
 mod calls;
 mod causality;
-mod compat;
 mod evidence;
 mod excerpt;
 mod explanation;

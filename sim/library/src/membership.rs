@@ -56,7 +56,7 @@ fn a_change_waits_for_new_voters_and_for_a_majority_of_its_result() {
     let ids = |nodes: &[u32]| Vec::from_iter(nodes.iter().copied().map(NodeId));
     let set = |nodes: &[u32]| NodeSet::from_iter(ids(nodes));
     let step = |learners: &[u32], wanted: &[u32], current: &[u32], jointly| {
-        let members = Members { voters: ids(&[1, 2, 3]), learners: ids(learners) };
+        let members = Members::new(ids(&[1, 2, 3]), ids(learners));
         next_change(&members, &ids(wanted), set(current), jointly)
     };
     let voters = |nodes: &[u32]| Some(MemberChange::SetVoters(set(nodes)));

@@ -436,7 +436,7 @@ impl<'r> Fields<'r> {
             let count = self.number()?;
             (0..count).map(|_| self.node()).collect::<Option<Vec<NodeId>>>()
         };
-        Some(Members { voters: nodes()?, learners: nodes()? })
+        Some(Members::new(nodes()?, nodes()?))
     }
 }
 

@@ -38,13 +38,19 @@ enum StoredPayload {
 
 mod members {
     use super::{Deserialize, Members, Serialize};
+    use labrpc::NodeId;
+
+    /// Separates the sets of voters on the disk. No node has this id.
+    const SEPARATOR: NodeId = NodeId(0);
 
     pub fn serialize<S: serde::Serializer>(it: &Members, to: S) -> Result<S::Ok, S::Error> {
-        (&it.voters, &it.learners).serialize(to)
+        (Vec::from_iter(it.voter_sets()).join(&SEPARATOR), &it.learners).serialize(to)
     }
 
     pub fn deserialize<'a, D: serde::Deserializer<'a>>(from: D) -> Result<Box<Members>, D::Error> {
-        Deserialize::deserialize(from).map(|(voters, learners)| Members { voters, learners }.into())
+        let (voters, learners): (Vec<NodeId>, _) = Deserialize::deserialize(from)?;
+        let sets = voters.split(|node| *node == SEPARATOR).map(Vec::from).collect();
+        Ok(Members::joint(sets, learners).into())
     }
 }
 

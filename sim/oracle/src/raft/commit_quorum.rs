@@ -214,7 +214,7 @@ mod tests {
     #[test]
     fn a_server_without_events_is_checked_against_the_configuration_on_its_disk() {
         let mut harness = Harness::without_events(3, CommitQuorum);
-        let members = Members { voters: vec![NodeId(1)], learners: Vec::new() };
+        let members = Members::new(vec![NodeId(1)], Vec::new());
         let content = EntryPayload::Membership(Box::new(members));
         let hash = crate::ghost::hash_of_payload(&content);
         harness

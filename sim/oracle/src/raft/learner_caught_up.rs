@@ -95,10 +95,7 @@ mod tests {
 
     fn members(voters: &[u32], learners: &[u32]) -> EntryPayload {
         let nodes = |numbers: &[u32]| numbers.iter().map(|&n| node(n)).collect();
-        EntryPayload::Membership(Box::new(Members {
-            voters: nodes(voters),
-            learners: nodes(learners),
-        }))
+        EntryPayload::Membership(Box::new(Members::new(nodes(voters), nodes(learners))))
     }
 
     /// S1 leads term 1 and commits entry 1, which makes S4 a learner. After `passed`, S1 makes S4 a

@@ -60,7 +60,7 @@ impl Invariant for LogWellFormed {
                 if known.dialect.has(Difference::LogStartsAtZero) =>
             {
                 let voters = known.initial_configuration().voters;
-                let initial = Members { voters: voters.iter().collect(), learners: Vec::new() };
+                let initial = Members::new(voters.iter().collect(), Vec::new());
                 if *term != Term(0) || *content != EntryPayload::Membership(initial.into()) {
                     return Err(format!(
                         "entry #0 of {node} is not the configuration {voters} of T0"

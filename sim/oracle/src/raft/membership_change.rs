@@ -131,7 +131,7 @@ mod tests {
         voters: &[u32],
     ) -> CheckResult {
         let voters = voters.iter().map(|&n| node(n)).collect();
-        let content = EntryPayload::Membership(Box::new(Members { voters, learners: Vec::new() }));
+        let content = EntryPayload::Membership(Box::new(Members::new(voters, Vec::new())));
         harness.emit(1, Event::Appended { index: Index(index), term: Term(term), content })
     }
 
@@ -148,7 +148,7 @@ mod tests {
 
     #[test]
     fn a_promoted_server_is_no_longer_a_learner() {
-        let members = Members { voters: vec![node(1), node(2)], learners: vec![node(2)] };
+        let members = Members::new(vec![node(1), node(2)], vec![node(2)]);
         let content = EntryPayload::Membership(Box::new(members));
         let result = leader().emit(1, Event::Appended { index: Index(1), term: Term(2), content });
         assert!(result.unwrap_err().contains("S2 both a voter and a learner"));

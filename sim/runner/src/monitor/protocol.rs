@@ -78,7 +78,7 @@ pub trait ProtocolMonitor: Any + Send {
 
     /// The configuration that a server uses, even if it is not committed.
     fn members_in_use(&mut self, node: NodeId) -> Members {
-        Members { voters: self.configuration(node).voters.iter().collect(), learners: Vec::new() }
+        Members::new(self.configuration(node).voters.iter().collect(), Vec::new())
     }
 
     /// The coverage marks that the run has reached since the last call.
