@@ -8,7 +8,7 @@ dependency_cache=${XDG_CACHE_HOME:-$HOME/.cache}/shardlab-ci/dependencies.tar
 restore_dependencies() {
   if [ -f "$dependency_cache" ] && [ ! -e target/release ] && [ ! -e target/debug ]; then
     run tar -xf "$dependency_cache" ||
-      run rm -rf "$dependency_cache" target/{release,debug}
+      run rm -rf "$dependency_cache" target/{release,debug} adapters/target
   fi
 }
 
@@ -18,7 +18,7 @@ dependency_files() {
   local packages fingerprints hashes
   packages=$(awk -F '"' '/^name = / { name = $2 } /^source = "registry/ { print name "-[0-9a-f]{16}" }' \
     Cargo.lock adapters/Cargo.lock)
-  for fingerprints in target/*/.fingerprint; do
+  for fingerprints in {,adapters/}target/*/.fingerprint; do
     [ -d "$fingerprints" ] || continue
     hashes=$(find "$fingerprints" -maxdepth 1 -printf '%f\n' | grep -xE "$packages" |
       sed 's/.*-//') || continue

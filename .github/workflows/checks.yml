@@ -28,7 +28,7 @@ jobs:
       fail-fast: false
       matrix:
         # The steps of one job share a build.
-        step: [files, build tests campaigns book, lints api]
+        step: [files, build tests campaigns book, lints, tokio]
     steps:
       - uses: actions/checkout@v5
         with:

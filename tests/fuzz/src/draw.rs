@@ -10,17 +10,9 @@ const MOST_ITEMS: usize = 4;
 /// Maximum length of a generated string in bytes.
 const MOST_BYTES: usize = 40;
 
-/// Generates a value from the tape.
-///
-/// # Panics
-/// If the type contains a type that no message uses, such as a floating-point number.
-pub fn draw<T: DeserializeOwned>(tape: &mut Tape<'_>) -> T {
-    T::deserialize(Drawn(tape)).expect("the types of messages accept all generated values")
-}
-
-/// Like [`draw`], for a type with transactions. `None` if the tape gives an operation in a form
-/// that its encoding never has.
-pub fn try_draw<T: DeserializeOwned>(tape: &mut Tape<'_>) -> Option<T> {
+/// A value from the tape. `None` if the tape gives an operation of a transaction in a form that its
+/// encoding never has.
+pub fn draw<T: DeserializeOwned>(tape: &mut Tape<'_>) -> Option<T> {
     let drawn = T::deserialize(Drawn(tape));
     drawn.inspect_err(|why| assert!(why.to_string().contains("must be a `Prepend`"), "{why}")).ok()
 }

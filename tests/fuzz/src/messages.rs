@@ -5,7 +5,7 @@
 //!   to the same value.
 //! * The number of bytes limits the memory use of decoding, even if decoding fails: see [`bound`].
 
-use super::draw::try_draw;
+use super::draw::draw;
 use super::gauge::peak_memory_of;
 use super::tape::Tape;
 use serde::Serialize;
@@ -58,12 +58,12 @@ fn check<T: DeserializeOwned + Serialize + PartialEq + Debug>(tape: &mut Tape<'_
     if tape.below(4) == 0 {
         return settles::<T>(&tape.all());
     }
-    let Some(value) = try_draw::<T>(tape) else { return };
+    let Some(value) = draw::<T>(tape) else { return };
     let mut bytes = labgob::encode(&value).expect("generated values are small");
     assert_eq!(labgob::decode::<T>(&bytes).expect("the value was just encoded"), value);
     let cut = labgob::decode::<T>(&bytes[..bytes.len() - 1]);
     assert!(cut.is_err(), "{value:?} decodes to {cut:?} without its last byte");
-    let Some(other) = try_draw::<T>(tape) else { return };
+    let Some(other) = draw::<T>(tape) else { return };
     let other = labgob::encode(&other).expect("generated values are small");
     tape.damage(&mut bytes, &other);
     settles::<T>(&bytes);

@@ -15,7 +15,7 @@ const DIARY: &[(&str, &str)] = &[
 
 /// The ends of the paths of pages that describe formats. They may name a release by its commit.
 const FORMAT_PAGES: &[&str] =
-    &["upgrade.md", "upgrade-early-releases.md", "-format.md", "tests/stored/README.md"];
+    &["upgrade.md", "-format.md", "tests/stored/README.md"];
 
 /// A word in lower case and its line.
 type Word = (usize, String);
