@@ -57,6 +57,18 @@ fn the_encoding_of_a_file_changes_no_result() {
 }
 
 #[test]
+fn a_plan_in_another_encoding_is_refused_in_one_line() {
+    let dir = directory("other-encodings");
+    let unmarked_utf_16 = Vec::from_iter(PLAN.encode_utf16().flat_map(u16::to_le_bytes));
+    for bytes in [unmarked_utf_16, b"{\"suite\":\"caf\xe9\"}".into()] {
+        fs::write(dir.join("file"), bytes).unwrap();
+        let (code, text) = run(&dir, "plan file");
+        assert_eq!((code, text.lines().count()), (Some(2), 1), "{text}");
+        assert!(text.contains("line 1 is not text") && text.contains("as UTF-8"), "{text}");
+    }
+}
+
+#[test]
 fn a_huge_or_endless_file_is_refused_with_its_limit() {
     let dir = directory("limits");
     fs::File::create(dir.join("zeros")).unwrap().set_len(6 << 30).unwrap();
@@ -75,7 +87,7 @@ fn a_huge_or_endless_file_is_refused_with_its_limit() {
 }
 
 #[test]
-fn a_tilde_is_the_home_directory_unless_the_path_exists_as_written() {
+fn a_leading_tilde_is_the_home_directory() {
     let dir = directory("tilde");
     fs::write(dir.join("home/plan"), PLAN).unwrap();
     fs::write(dir.join("home/events"), EVENTS).unwrap();
@@ -83,7 +95,7 @@ fn a_tilde_is_the_home_directory_unless_the_path_exists_as_written() {
     assert!(code == Some(0) && dir.join("home/page").exists(), "{text}");
     fs::create_dir(dir.join("~")).unwrap();
     fs::write(dir.join("~/events"), RESULTS).unwrap();
-    assert_eq!(run(&dir, "report ~/events").0, Some(3));
+    assert_eq!(run(&dir, "report ./~/events").0, Some(3));
 }
 
 #[test]

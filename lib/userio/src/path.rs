@@ -4,19 +4,19 @@ use std::path::{Path, PathBuf};
 
 /// Replaces a first component `~` with the home directory. `~name` and `./~` stay as they are.
 pub fn expand(path: impl AsRef<Path>) -> PathBuf {
-    resolve(Path::new(""), path)
+    match (path.as_ref().strip_prefix("~"), std::env::home_dir()) {
+        (Ok(rest), Some(home)) => home.iter().chain(rest).collect(),
+        _ => path.as_ref().into(),
+    }
 }
 
-/// Like [`expand`], for a path that is relative to the directory `base`.
+/// Like [`expand`], for a path in a configuration file in the directory `base`.
 ///
 /// If the path exists as it is written, in a directory named `~`, it stays: a node that keeps its
 /// data there must not start with an empty directory.
 pub fn resolve(base: &Path, path: impl AsRef<Path>) -> PathBuf {
     let literal = base.join(&path);
-    match (path.as_ref().strip_prefix("~"), std::env::home_dir()) {
-        (Ok(rest), Some(home)) if !literal.exists() => home.iter().chain(rest).collect(),
-        _ => literal,
-    }
+    if literal.exists() { literal } else { base.join(expand(path)) }
 }
 
 /// The expanded path in an environment variable, unless the variable is unset or empty.
@@ -44,17 +44,16 @@ pub fn quoted(path: impl AsRef<Path>) -> String {
     shlex::try_quote(&text).map_or_else(|_| text.to_string(), String::from)
 }
 
-/// Makes a `clap::Command` and its subcommands [`expand`] each argument that is a `PathBuf`. As a
-/// macro, it spares the libraries that read files a dependency on clap.
+/// Gives each `PathBuf` argument of a `clap::Command` and its subcommands a parser that calls
+/// [`expand`]. As a macro, it spares the libraries that read files a dependency on clap.
 #[macro_export]
 macro_rules! expand_paths {
     ($command:expr) => {{
-        use ::clap::builder::{PathBufValueParser, TypedValueParser, ValueParser};
+        use ::clap::builder::{PathBufValueParser, TypedValueParser};
         fn expanding(command: ::clap::Command) -> ::clap::Command {
-            // Only this text tells clap's parser from one that a program has chosen.
-            let plain = format!("{:?}", ValueParser::path_buf());
+            let path = ::std::any::TypeId::of::<::std::path::PathBuf>();
             command.mut_subcommands(expanding).mut_args(|arg| {
-                match format!("{:?}", arg.get_value_parser()) == plain {
+                match arg.get_value_parser().type_id() == path {
                     true => arg.value_parser(PathBufValueParser::new().map($crate::path::expand)),
                     false => arg,
                 }
@@ -62,4 +61,15 @@ macro_rules! expand_paths {
         }
         expanding($command)
     }};
+}
+
+#[test]
+fn a_tilde_is_the_home_directory_unless_a_configured_path_exists_as_written() {
+    let home = std::env::home_dir().unwrap();
+    let base = tempfile::tempdir().unwrap();
+    std::fs::create_dir_all(base.path().join("~/old")).unwrap();
+    assert_eq!(resolve(base.path(), "~/new"), home.join("new"));
+    for kept in ["~/old", "./~/new", "~name/new", "new"] {
+        assert_eq!(resolve(base.path(), kept), base.path().join(kept));
+    }
 }

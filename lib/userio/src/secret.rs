@@ -31,8 +31,7 @@ pub fn warn_of_mark(file: &Path) {
 
 #[test]
 fn a_secret_keeps_its_mark_and_its_inner_line_ends() {
-    let file = std::env::temp_dir().join(format!("userio-secret-{}", std::process::id()));
+    let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, "\u{feff}a\r\nb\r\n").unwrap();
-    assert_eq!(read(&file).unwrap(), "\u{feff}a\r\nb".as_bytes());
-    std::fs::remove_file(file).unwrap();
+    assert_eq!(read(file.path()).unwrap(), "\u{feff}a\r\nb".as_bytes());
 }

@@ -1,14 +1,17 @@
 //! Reads text as editors and shells save it, within limits.
 //!
-//! The input is UTF-8 or UTF-16, with or without a byte order mark, with LF or CRLF. Each line may
-//! begin another encoding, as in joined files. The output is UTF-8 with LF and without marks.
-//! Errors do not name the file.
+//! The input is UTF-8, or UTF-16 with a byte order mark, with LF or CRLF. The output is UTF-8 with
+//! LF and without marks. Errors do not name the file.
 
+use encoding_rs::{Decoder, DecoderResult, UTF_8};
 use std::fs::File;
-use std::io::{self, BufRead, ErrorKind, Read};
+use std::io::{self, BufRead, BufReader, ErrorKind, Read};
 use std::path::Path;
 
 const CHUNK_BYTES: usize = 64 << 10;
+const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
+/// A byte that occurs in no valid UTF-8.
+const INVALID: u8 = 0xff;
 
 /// How much a reader accepts. `docs/reference/input-files.md` states the limits of each reader.
 #[derive(Clone, Copy, Debug)]
@@ -96,28 +99,55 @@ fn exceeded(what: &str, limit: u64) -> io::Error {
 }
 
 fn not_text(line: usize) -> io::Error {
-    let why = format!("line {line} is not text in UTF-8 or UTF-16; save the file as UTF-8");
+    let why = format!(
+        "line {line} is not text in UTF-8, or in UTF-16 with a byte order mark; save the file as \
+         UTF-8"
+    );
     io::Error::new(ErrorKind::InvalidData, why)
 }
 
-#[derive(Clone, Copy)]
-enum Encoding {
-    Utf8,
-    Utf16(fn([u8; 2]) -> u16),
+/// A source as UTF-8, with [`INVALID`] for each malformed sequence. The readers of `encoding_rs_io`
+/// would turn malformed UTF-16 into valid text.
+struct Utf8Source<R> {
+    source: BufReader<R>,
+    decoder: Decoder,
+    bytes: u64,
+    limit: u64,
+    has_ended: bool,
 }
 
-/// Decodes a source in constant memory, however long its lines are.
+impl<R: Read> Read for Utf8Source<R> {
+    /// Returns only whole characters, so `buffer` must have at least five bytes.
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let space = buffer.len() - 1;
+        let mut written = 0;
+        while written == 0 && !self.has_ended {
+            let input = self.source.fill_buf()?;
+            let is_last = input.is_empty();
+            let output = &mut buffer[..space];
+            let (result, read, decoded) =
+                self.decoder.decode_to_utf8_without_replacement(input, output, is_last);
+            self.source.consume(read);
+            self.bytes += read as u64;
+            check_size(self.bytes, self.limit)?;
+            self.has_ended = is_last && result == DecoderResult::InputEmpty;
+            written = decoded;
+            if let DecoderResult::Malformed(..) = result {
+                buffer[written] = INVALID;
+                written += 1;
+            }
+        }
+        Ok(written)
+    }
+}
+
+/// Decodes a source in constant memory, however long its lines are. It never waits after the end of
+/// a line, because the writer of a pipe may wait for our answer.
 ///
-/// As a [`BufRead`], it passes damage on as invalid UTF-8, so that a caller can skip a damaged
-/// line. An exceeded limit is an error of the kind [`ErrorKind::FileTooLarge`].
+/// As a [`BufRead`], it passes malformed input on as invalid UTF-8, so that a caller can skip a
+/// corrupt line. An exceeded limit is an error of the kind [`ErrorKind::FileTooLarge`].
 pub struct TextReader<R> {
-    source: R,
-    limits: TextLimits,
-    encoding: Encoding,
-    /// Input, of which `raw_used` bytes are decoded.
-    raw: Vec<u8>,
-    raw_used: usize,
-    has_ended: bool,
+    source: BufReader<Utf8Source<R>>,
     /// A piece of one line, of which the caller has taken `piece_used` bytes.
     piece: Vec<u8>,
     piece_used: usize,
@@ -125,25 +155,28 @@ pub struct TextReader<R> {
     holds_return: bool,
     line: usize,
     line_bytes: u64,
-    file_bytes: u64,
+    line_limit: u64,
 }
 
 impl<R: Read> TextReader<R> {
     /// Reads from any source, such as standard input.
     pub fn new(source: R, limits: TextLimits) -> TextReader<R> {
-        TextReader {
-            source,
-            limits,
-            encoding: Encoding::Utf8,
-            raw: Vec::new(),
-            raw_used: 0,
+        let source = Utf8Source {
+            source: BufReader::with_capacity(CHUNK_BYTES, source),
+            // This decoder switches to UTF-16 if the input begins with its mark.
+            decoder: UTF_8.new_decoder(),
+            bytes: 0,
+            limit: limits.file,
             has_ended: false,
+        };
+        TextReader {
+            source: BufReader::with_capacity(CHUNK_BYTES, source),
             piece: Vec::new(),
             piece_used: 0,
             holds_return: false,
             line: 1,
             line_bytes: 0,
-            file_bytes: 0,
+            line_limit: limits.line,
         }
     }
 
@@ -163,7 +196,8 @@ impl<R: Read> TextReader<R> {
         let mut has_failed = false;
         std::iter::from_fn(move || {
             while !has_failed {
-                let (number, mut line) = (self.line, String::new());
+                let number = self.line;
+                let mut line = String::new();
                 match self.append_line(&mut line) {
                     Ok(false) => break,
                     Ok(true) if line.trim().is_empty() => {}
@@ -184,95 +218,36 @@ impl<R: Read> TextReader<R> {
     /// Returns whether there was a line.
     fn append_line(&mut self, text: &mut String) -> io::Result<bool> {
         let line = self.line;
+        let start = text.len();
         match self.read_line(text) {
             Err(error) if error.kind() == ErrorKind::InvalidData => Err(not_text(line)),
+            // UTF-16 without a mark is often valid UTF-8, with a NUL beside each character.
+            Ok(_) if text[start..].contains('\0') => Err(not_text(line)),
             read => Ok(read? > 0),
         }
     }
 
-    /// Reads until the next mark or character is whole. Never waits after the end of a line,
-    /// because the writer of a pipe may wait for our answer.
-    fn look_ahead(&mut self) -> io::Result<()> {
-        loop {
-            let is_enough = match (&self.raw[self.raw_used..], self.encoding) {
-                ([_, _, _, _, ..], _) => true,
-                (rest, Encoding::Utf8) => rest.contains(&b'\n') && rest[0] < 0xfe,
-                (&[first, second, ..], Encoding::Utf16(unit)) => unit([first, second]) == 0x0a,
-                _ => false,
-            };
-            if is_enough || self.has_ended {
-                return Ok(());
-            }
-            let mut chunk = [0; CHUNK_BYTES];
-            let count = self.source.read(&mut chunk)?;
-            self.file_bytes += count as u64;
-            check_size(self.file_bytes, self.limits.file)?;
-            self.raw.drain(..std::mem::take(&mut self.raw_used));
-            self.raw.extend_from_slice(&chunk[..count]);
-            self.has_ended = count == 0;
-        }
-    }
-
-    /// Chooses the encoding at the start of a line. Returns whether it skipped a mark.
-    fn skip_mark(&mut self) -> bool {
-        let (encoding, mark) = match self.raw[self.raw_used..] {
-            [0xef, 0xbb, 0xbf, ..] => (Encoding::Utf8, 3),
-            [0xff, 0xfe, ..] => (Encoding::Utf16(u16::from_le_bytes), 2),
-            [0xfe, 0xff, ..] => (Encoding::Utf16(u16::from_be_bytes), 2),
-            // `>>` of Windows PowerShell appends UTF-16 without a mark.
-            [1..0x80, 0, 1..0x80, 0, ..] => (Encoding::Utf16(u16::from_le_bytes), 0),
-            [0, 1..0x80, 0, 1..0x80, ..] => (Encoding::Utf16(u16::from_be_bytes), 0),
-            // JSON or EDN in UTF-8, joined to a file in UTF-16.
-            [b'{', b'"' | b':', ..] => (Encoding::Utf8, 0),
-            _ => return false,
-        };
-        self.encoding = encoding;
-        self.raw_used += mark;
-        mark > 0
-    }
-
-    /// Decodes the input at hand, up to the end of the line.
-    fn decode_piece(&mut self) {
-        let rest = &self.raw[self.raw_used..];
-        let Encoding::Utf16(unit) = self.encoding else {
-            self.raw_used += { rest }.read_until(b'\n', &mut self.piece).unwrap_or_default();
-            return;
-        };
-        let mut used = 0;
-        for decoded in char::decode_utf16(rest.as_chunks().0.iter().copied().map(unit)) {
-            let Ok(character) = decoded else { break };
-            self.piece.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes());
-            used += 2 * character.len_utf16();
-            if character == '\n' {
-                break;
-            }
-        }
-        if used == 0 && !rest.is_empty() {
-            self.piece.push(0xff);
-            used = rest.len().min(2);
-        }
-        self.raw_used += used;
-    }
-
     /// Replaces the piece with the next one, which may be empty.
     fn next_piece(&mut self) -> io::Result<()> {
-        self.look_ahead()?;
-        if self.line_bytes == 0 && !self.holds_return && self.skip_mark() {
-            return Ok(());
-        }
         self.piece.clear();
         self.piece_used = 0;
         self.piece.extend(self.holds_return.then_some(b'\r'));
-        self.decode_piece();
+        let used = self.source.buffer().read_until(b'\n', &mut self.piece)?;
+        self.source.consume(used);
+        // Concatenated files each bring their mark.
+        while self.line_bytes == 0 && self.piece.starts_with(BYTE_ORDER_MARK) {
+            self.piece.drain(..BYTE_ORDER_MARK.len());
+        }
         let ends_line = self.piece.pop_if(|byte| *byte == b'\n').is_some();
         self.holds_return = self.piece.pop_if(|byte| *byte == b'\r').is_some() && !ends_line;
         self.line_bytes += self.piece.len() as u64;
-        if self.line_bytes > self.limits.line {
-            return Err(exceeded(&format!("line {} is longer", self.line), self.limits.line));
+        if self.line_bytes > self.line_limit {
+            return Err(exceeded(&format!("line {} is longer", self.line), self.line_limit));
         }
         if ends_line {
             self.piece.push(b'\n');
-            (self.line, self.line_bytes) = (self.line + 1, 0);
+            self.line += 1;
+            self.line_bytes = 0;
         }
         Ok(())
     }
@@ -280,9 +255,7 @@ impl<R: Read> TextReader<R> {
 
 impl<R: Read> BufRead for TextReader<R> {
     fn fill_buf(&mut self) -> io::Result<&[u8]> {
-        while self.piece_used == self.piece.len()
-            && !(self.has_ended && self.raw_used == self.raw.len())
-        {
+        while self.piece_used == self.piece.len() && !self.source.fill_buf()?.is_empty() {
             self.next_piece()?;
         }
         Ok(&self.piece[self.piece_used..])
@@ -314,24 +287,51 @@ mod tests {
         }
     }
 
-    #[test]
-    fn any_two_encodings_can_be_joined() {
-        let plain = "{\"é\":\"\u{10a}😀\r\u{feff}\"}\n\n日本\n";
+    /// A pipe whose writer waits for an answer.
+    struct Waiting;
+
+    impl Read for Waiting {
+        fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
+            panic!("the reader waits for more than a line");
+        }
+    }
+
+    /// The forms in which editors and shells save a text.
+    fn saved_forms(plain: &str) -> Vec<Vec<u8>> {
         let mut files = Vec::new();
         for text in [plain.to_owned(), plain.replace('\n', "\r\n")] {
-            for text in [format!("\u{feff}{text}"), text] {
-                files.push(Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes)));
-                files.push(Vec::from_iter(text.encode_utf16().flat_map(u16::to_be_bytes)));
-                files.push(text.into_bytes());
-            }
+            let marked = format!("\u{feff}{text}");
+            files.push(marked.encode_utf16().flat_map(u16::to_le_bytes).collect());
+            files.push(marked.encode_utf16().flat_map(u16::to_be_bytes).collect());
+            files.push(marked.into_bytes());
+            files.push(text.into_bytes());
         }
-        for first in &files {
-            for second in &files {
-                let joined = [&first[..], second].concat();
-                assert_eq!(decode(&joined).unwrap(), plain.repeat(2));
-                let slow = TextReader::new(Trickle(&joined), TextLimits::SMALL);
-                assert_eq!(slow.into_string().unwrap(), plain.repeat(2));
-            }
+        files
+    }
+
+    #[test]
+    fn each_saved_form_gives_the_same_text_even_if_it_is_concatenated() {
+        let plain = "{\"é\":\"\u{10a}😀\r\u{feff}\u{fffd}\"}\n\n日本\n";
+        for file in saved_forms(plain) {
+            let twice = file.repeat(2);
+            assert_eq!(decode(&twice).unwrap(), plain.repeat(2));
+            let slow = TextReader::new(Trickle(&twice), TextLimits::SMALL);
+            assert_eq!(slow.into_string().unwrap(), plain.repeat(2));
+        }
+    }
+
+    #[test]
+    fn a_line_may_span_many_chunks() {
+        let plain = format!("{}\nend", "a日😀".repeat(CHUNK_BYTES));
+        assert!(saved_forms(&plain).iter().all(|file| decode(file).unwrap() == plain));
+    }
+
+    #[test]
+    fn a_line_arrives_before_the_next_one_is_written() {
+        for file in saved_forms("\n") {
+            let mut line = String::new();
+            TextReader::new(file.chain(Waiting), TextLimits::SMALL).read_line(&mut line).unwrap();
+            assert_eq!(line, "\n");
         }
     }
 
@@ -342,10 +342,21 @@ mod tests {
     }
 
     #[test]
-    fn damage_is_reported_with_its_line() {
-        for bytes in [&b"a\n\xe9\n"[..], b"\xff\xfe\n\0\0\xd8a\0", b"\xff\xfe\n\0a"] {
+    fn malformed_input_is_reported_with_its_line() {
+        let latin_1 = &b"a\n\xe9\n"[..];
+        let marked_latin_1 = b"\xef\xbb\xbfa\n\xe9";
+        let lone_surrogate = b"\xff\xfe\n\0\0\xd8a\0";
+        let half_a_unit = b"\xff\xfe\n\0a";
+        let appended_utf_16 = b"a\nb\0\n\0";
+        for bytes in [latin_1, marked_latin_1, lone_surrogate, half_a_unit, appended_utf_16] {
             assert!(decode(bytes).unwrap_err().to_string().starts_with("line 2 is not text"));
         }
+    }
+
+    #[test]
+    fn the_lines_after_a_corrupt_one_can_be_read() {
+        let reader = TextReader::new(&b"a\xe6\x97\nb\n"[..], TextLimits::SMALL);
+        assert_eq!(bytes_of(reader, u64::MAX).unwrap(), b"a\xff\nb\n");
     }
 
     #[test]

@@ -1,26 +1,11 @@
-//! What becomes of links, modes, pipes and drafts.
+//! What becomes of links, modes, pipes and temporary files.
 
 use super::*;
-use std::os::unix::fs::{PermissionsExt, symlink};
+use std::os::unix::fs::{FileTypeExt, PermissionsExt, symlink};
+use tempfile::{TempDir, tempdir};
 
-struct ScratchDirectory(PathBuf);
-
-impl ScratchDirectory {
-    fn new(test: &str) -> ScratchDirectory {
-        let path = std::env::temp_dir().join(format!("userio-{test}-{}", std::process::id()));
-        fs::create_dir_all(&path).unwrap();
-        ScratchDirectory(path)
-    }
-
-    fn count(&self) -> usize {
-        fs::read_dir(&self.0).unwrap().count()
-    }
-}
-
-impl Drop for ScratchDirectory {
-    fn drop(&mut self) {
-        _ = fs::remove_dir_all(&self.0);
-    }
+fn count(dir: &TempDir) -> usize {
+    fs::read_dir(dir).unwrap().count()
 }
 
 fn mode(path: &Path) -> u32 {
@@ -29,9 +14,9 @@ fn mode(path: &Path) -> u32 {
 
 #[test]
 fn links_are_followed_even_to_a_file_that_does_not_exist_and_the_mode_stays() {
-    let dir = ScratchDirectory::new("links");
+    let dir = tempdir().unwrap();
     let [first, second, file, cycle] =
-        ["first", "second", "file", "cycle"].map(|it| dir.0.join(it));
+        ["first", "second", "file", "cycle"].map(|it| dir.path().join(it));
     symlink("second", &first).and_then(|()| symlink(&file, &second)).unwrap();
     write_file_as(WriteRule::Precious, &first, b"old").unwrap();
     assert_eq!(mode(&file), 0o600);
@@ -45,47 +30,82 @@ fn links_are_followed_even_to_a_file_that_does_not_exist_and_the_mode_stays() {
     assert_eq!((fs::read(&file).unwrap(), mode(&first)), (b"new".into(), 0o600));
     symlink("cycle", &cycle).unwrap();
     assert_eq!(write_file(&cycle, "").unwrap_err().raw_os_error(), Some(libc::ELOOP));
-    assert_eq!(dir.count(), 4);
+    assert_eq!(count(&dir), 4);
 }
 
 #[test]
 fn drafts_of_one_file_do_not_mix_and_only_an_abandoned_one_is_removed() {
-    let dir = ScratchDirectory::new("drafts");
-    let file = dir.0.join("file");
-    fs::write(dir.0.join(".file.0123456789abcdef.draft"), "of a killed process").unwrap();
-    fs::write(dir.0.join(".file.mine.draft"), "of the user").unwrap();
+    let dir = tempdir().unwrap();
+    let file = dir.path().join("file");
+    fs::write(dir.path().join(".file.0123456789abcdef.draft"), "of a killed process").unwrap();
+    fs::write(dir.path().join(".file.mine.draft"), "of the user").unwrap();
     let [first, second, dropped] = ["the first", "second", "third"].map(|text| {
         let mut draft = FileDraft::begin(WriteRule::Ordinary, &file).unwrap();
         draft.file().write_all(text.as_bytes()).unwrap();
         draft
     });
-    assert_eq!(dir.count(), 4);
+    assert_eq!(count(&dir), 4);
     second.finish().unwrap();
     assert_eq!(fs::read(&file).unwrap(), b"second");
     first.finish().unwrap();
     drop(dropped);
-    assert_eq!((fs::read(&file).unwrap(), dir.count()), (b"the first".into(), 2));
+    assert_eq!((fs::read(&file).unwrap(), count(&dir)), (b"the first".into(), 2));
 }
 
 #[test]
 fn a_refused_write_leaves_nothing_and_the_longest_name_works() {
-    let dir = ScratchDirectory::new("refused");
-    let file = dir.0.join("é".repeat(127));
+    let dir = tempdir().unwrap();
+    let file = dir.path().join("😀".repeat(63) + "end");
     write_file_as(WriteRule::OnlyNew, &file, b"first").unwrap();
     let again = write_file_as(WriteRule::OnlyNew, &file, b"second");
     assert_eq!(again.unwrap_err().kind(), ErrorKind::AlreadyExists);
-    for directory in [dir.0.clone(), dir.0.join("new/")] {
+    for directory in [dir.path().into(), dir.path().join("new/")] {
         assert_eq!(write_file(directory, "").unwrap_err().kind(), ErrorKind::IsADirectory);
     }
-    assert_eq!((fs::read(&file).unwrap(), dir.count()), (b"first".into(), 1));
+    assert_eq!((fs::read(&file).unwrap(), count(&dir)), (b"first".into(), 1));
 }
 
 #[test]
 fn a_descriptor_is_written_and_its_file_is_not_replaced() {
     use std::os::fd::AsRawFd;
-    let dir = ScratchDirectory::new("descriptor");
-    let mut log = File::create(dir.0.join("log")).unwrap();
+    let dir = tempdir().unwrap();
+    let mut log = File::create(dir.path().join("log")).unwrap();
     log.write_all(b"before, ").unwrap();
     write_file(format!("/dev/fd/{}", log.as_raw_fd()), "after").unwrap();
-    assert_eq!(fs::read(dir.0.join("log")).unwrap(), b"before, after");
+    assert_eq!(fs::read(dir.path().join("log")).unwrap(), b"before, after");
+}
+
+#[test]
+fn private_content_is_private_from_the_first_byte() {
+    let dir = tempdir().unwrap();
+    let new = dir.path().join("new");
+    let old = dir.path().join("old");
+    write_file_as(WriteRule::Fresh(0o600), &old, b"secret").unwrap();
+    for (rule, path) in [
+        (WriteRule::Precious, new.as_path()),
+        (WriteRule::Fresh(0o600), &new),
+        (WriteRule::Ordinary, &old),
+        (WriteRule::Ordinary, Path::new("/dev/null")),
+    ] {
+        let draft = FileDraft::begin(rule, path).unwrap();
+        assert_eq!(mode(draft.path()), 0o600, "{rule:?} {path:?}");
+    }
+}
+
+#[test]
+fn a_pipe_behind_a_link_gets_the_content_and_both_stay() {
+    let dir = tempdir().unwrap();
+    let pipe = dir.path().join("pipe");
+    let link = dir.path().join("link");
+    assert!(std::process::Command::new("mkfifo").arg(&pipe).status().unwrap().success());
+    symlink("pipe", &link).unwrap();
+    let reader = std::thread::spawn({
+        let pipe = pipe.clone();
+        || fs::read(pipe).unwrap()
+    });
+    let mut draft = FileDraft::begin(WriteRule::Precious, &link).unwrap();
+    draft.file().write_all(b"content").unwrap();
+    draft.finish().unwrap();
+    assert!(link.is_symlink() && fs::metadata(&pipe).unwrap().file_type().is_fifo());
+    assert_eq!(reader.join().unwrap(), b"content");
 }
