@@ -1,9 +1,10 @@
 //! Grades each subdirectory of a class, and keeps the table `grades.csv`.
 
+use super::GradeFormat;
 use super::Grader;
 use super::grade::printable;
 use super::progress::GradingProgress;
-use super::results::{ResultFormat, ResultWriter, write};
+use super::results::{ResultWriter, write};
 use super::sheet::GradeSheet;
 use sim::campaign::parallel_map;
 use std::fs;
@@ -38,7 +39,7 @@ pub fn students(class: &Path, out: &Path) -> Result<Vec<PathBuf>, String> {
 pub fn grade(
     grader: &Grader<'_>,
     students: &[PathBuf],
-    format: &ResultFormat,
+    format: &GradeFormat,
     out: &Path,
     jobs: usize,
     progress: &GradingProgress,

@@ -3,7 +3,7 @@
 use super::budget::{GradingBudget, MIN_MEMORY_MIB};
 use super::gradescope::{self, AutograderSettings};
 use super::progress::GradingProgress;
-use super::results::{ResultFormat, ResultWriter, write};
+use super::results::{ResultWriter, write};
 use super::sheet::GradeSheet;
 use super::{ClassroomIdentity, GradeFormat, Grader, GradingRules, GradingSecret, class};
 use crate::kit::{Kit, require_checkout};
@@ -146,7 +146,7 @@ impl GradeArgs {
         &self,
         dir: &Path,
         rules: GradingRules,
-        format: &ResultFormat,
+        format: &GradeFormat,
     ) -> Result<String, String> {
         let progress = &self.progress(&rules, 1);
         let checkout = self.rules.checkout()?;
@@ -173,7 +173,7 @@ impl GradeArgs {
         dir: &Path,
         out: &Path,
         rules: GradingRules,
-        format: &ResultFormat,
+        format: &GradeFormat,
     ) -> Result<(String, u8), String> {
         let students = class::students(dir, out)?;
         let progress = self.progress(&rules, students.len());
@@ -201,20 +201,20 @@ impl GradeArgs {
         self.budget().jobs(wanted.map_or(1, usize::from))
     }
 
-    fn format(&self) -> Result<ResultFormat, String> {
-        Ok(ResultFormat::Standard(match self.format {
-            FormatName::Markdown => return Ok(ResultFormat::Markdown),
+    fn format(&self) -> Result<GradeFormat, String> {
+        Ok(match self.format {
             FormatName::Text => GradeFormat::Text,
             FormatName::Json => GradeFormat::Json,
             FormatName::Gradescope => GradeFormat::Gradescope,
             FormatName::Junit => GradeFormat::Junit,
+            FormatName::Markdown => GradeFormat::Markdown,
             FormatName::Classroom50 if self.class.is_some() => {
                 return Err("`classroom50` describes one student (leave out `--class`)".into());
             }
             FormatName::Classroom50 => {
                 GradeFormat::Classroom50(ClassroomIdentity::new(|name| std::env::var(name).ok())?)
             }
-        }))
+        })
     }
 }
 

@@ -1,6 +1,7 @@
 //! Writes a grade for people, and for the systems that collect grades.
 
 use super::grade::{Grade, POINTS_PER_TEST, TestGrade};
+use super::markdown;
 use quick_xml::Writer;
 use quick_xml::events::{BytesDecl, BytesText, Event};
 use serde_json::{Value, json};
@@ -23,6 +24,8 @@ pub enum GradeFormat {
     Classroom50(ClassroomIdentity),
     /// The XML of Ant's JUnit task.
     Junit,
+    /// For a page that shows Markdown, such as a release on GitHub.
+    Markdown,
 }
 
 /// The fields by which Classroom 50 assigns a result to a student.
@@ -68,6 +71,7 @@ impl GradeFormat {
             GradeFormat::Gradescope => format!("{:#}\n", gradescope(grade)),
             GradeFormat::Classroom50(identity) => format!("{:#}\n", classroom50(grade, identity)),
             GradeFormat::Junit => junit(grade).expect("a vector takes all bytes"),
+            GradeFormat::Markdown => markdown::render(grade),
         }
     }
 
@@ -76,7 +80,8 @@ impl GradeFormat {
         match self {
             GradeFormat::Text => "txt",
             GradeFormat::Junit => "xml",
-            _ => "json",
+            GradeFormat::Markdown => "md",
+            GradeFormat::Json | GradeFormat::Gradescope | GradeFormat::Classroom50(_) => "json",
         }
     }
 }

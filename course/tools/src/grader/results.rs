@@ -11,31 +11,9 @@ use userio::{WriteRule, is_stream, write_file, write_file_as};
 /// Classroom 50 shows students this file, and none of the feedback in `result.json`.
 const RELEASE_BODY: &str = "release-body.md";
 
-/// Each format of the command. [`GradeFormat`] is released, and cannot grow.
-pub enum ResultFormat {
-    Standard(GradeFormat),
-    Markdown,
-}
-
-impl ResultFormat {
-    pub fn extension(&self) -> &'static str {
-        match self {
-            ResultFormat::Standard(format) => format.extension(),
-            ResultFormat::Markdown => "md",
-        }
-    }
-
-    pub fn render(&self, grade: &Grade) -> String {
-        match self {
-            ResultFormat::Standard(format) => format.render(grade),
-            ResultFormat::Markdown => markdown::render(grade),
-        }
-    }
-}
-
 /// Where the grade of one submission goes.
 pub struct ResultWriter<'a> {
-    pub format: &'a ResultFormat,
+    pub format: &'a GradeFormat,
     pub out: Option<&'a Path>,
     pub pages: Option<&'a Path>,
     pub progress: &'a GradingProgress,
@@ -71,7 +49,7 @@ impl ResultWriter<'_> {
     }
 
     fn release_body(&self) -> Option<PathBuf> {
-        matches!(self.format, ResultFormat::Standard(GradeFormat::Classroom50(_))).then(|| {
+        matches!(self.format, GradeFormat::Classroom50(_)).then(|| {
             self.replaceable_out().map_or(RELEASE_BODY.into(), |it| it.with_file_name(RELEASE_BODY))
         })
     }
