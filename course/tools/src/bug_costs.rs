@@ -6,7 +6,7 @@
 use crate::grader::{POINTS_PER_TEST, earns_half};
 use crate::output::wrap;
 use crate::planted::{all_bugs, bug_named, reference_suite, violated_check};
-use crate::selection::select_parts;
+use crate::selection::{ALL, select_parts};
 use shardlab_labs::PlantedBug;
 use sim::plan::Plan;
 use sim::scenario::{Origin, Scenario, Suite};
@@ -53,8 +53,8 @@ as their origin, in our simulator, with fewer checks.
 
 #[derive(clap::Args)]
 pub struct BugCostsArgs {
-    /// Grade the planted bugs in these labs or parts, such as 2,3A or all [default: labs 2 to 5].
-    #[arg(long, value_delimiter = ',', value_name = "LABS")]
+    /// Grade the planted bugs in these labs or parts, such as 2,3A or all.
+    #[arg(long, value_delimiter = ',', value_name = "LABS", default_value = ALL)]
     labs: Vec<String>,
     /// Grade only these bugs.
     #[arg(long, value_delimiter = ',', value_name = "NAMES", conflicts_with = "labs")]

@@ -6,7 +6,7 @@
 use crate::counterexample::ShrunkRun;
 use crate::output::{FileTree, require_empty, wrap, write_tree};
 use crate::planted::{all_bugs, reference_suite, violated_check};
-use crate::selection::{MAP_REDUCE, lab_of, select_parts};
+use crate::selection::{ALL, lab_of, select_parts};
 use sha2::{Digest, Sha256};
 use shardlab_labs::{PlantedBug, Rng};
 use sim::oracle::{ALWAYS_ENABLED, CheckInfo, Violation};
@@ -38,8 +38,8 @@ pub struct QuizArgs {
     /// Ask this many questions, each about a different bug.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..))]
     questions: u16,
-    /// Ask about these labs or parts, such as 3, 3A,3B or all [default: labs 2 to 5].
-    #[arg(long, value_delimiter = ',', value_name = "LABS")]
+    /// Ask about these labs or parts, such as 3, 3A,3B or all.
+    #[arg(long, value_delimiter = ',', value_name = "LABS", default_value = ALL)]
     labs: Vec<String>,
     /// Write quiz.md and the answer key (in answers/) to this new or empty directory.
     #[arg(long, value_name = "DIR")]
@@ -169,7 +169,6 @@ fn choices(
     }
     let mut others = all_bugs();
     others.retain(|bug| is_rule(bug.check) && !broken.disabled_checks.contains(&bug.check.into()));
-    others.retain(|bug| bug.part != MAP_REDUCE || suite.name == MAP_REDUCE);
     rng.shuffle(&mut others);
     // A rule of another lab is easy to rule out, and one of a later part is unknown. Such rules
     // only fill up.

@@ -7,7 +7,7 @@ use super::results::{ResultWriter, write};
 use super::sheet::GradeSheet;
 use super::{ClassroomIdentity, GradeFormat, Grader, GradingRules, GradingSecret, class};
 use crate::kit::{Kit, require_checkout};
-use crate::selection::select_parts;
+use crate::selection::{ALL, select_parts};
 use clap::{Args, ValueEnum, value_parser};
 use std::cell::Cell;
 use std::num::NonZeroUsize;
@@ -16,9 +16,8 @@ use std::time::Duration;
 
 #[derive(Args)]
 struct RulesArgs {
-    /// Grade this part, such as 3B, this lab, such as 3, or all. Can be repeated [default: labs 2
-    /// to 5].
-    #[arg(long, value_name = "PART", value_delimiter = ',')]
+    /// Grade this part, such as 3B, this lab, such as 3, or all. Can be repeated.
+    #[arg(long, value_name = "PART", value_delimiter = ',', default_value = ALL)]
     part: Vec<String>,
     /// Derive the seeds from this file, which must be at least 16 bytes long and kept secret from
     /// students.

@@ -11,7 +11,7 @@ use tester::scan::{self, MAX_FILE_BYTES};
 const PLACES: [&[&str]; 3] = [&["solution", "src"], &["src"], &[]];
 /// The file that always comes from the kit.
 pub const ROOT_FILE: &str = "lib.rs";
-/// No other lab uses this file, and the handouts before release 0.1.4 lack it.
+/// No other lab uses this file, so it counts only if lab 1 is graded.
 const FILE_OF_LAB_1: &str = "mapreduce.rs";
 /// A note names at most this many files.
 const MAX_NAMES: usize = 10;

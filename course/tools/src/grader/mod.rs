@@ -32,7 +32,6 @@ pub use secret::GradingSecret;
 
 use crate::kit::{CompileError, Kit};
 use crate::limits::ChildLimits;
-use crate::selection::MAP_REDUCE;
 use crate::skeleton::{self, SolutionFiles};
 use budget::{GradingBudget, take_turns};
 use part::PartUnderGrading;
@@ -84,7 +83,7 @@ impl<'a> Grader<'a> {
 
     fn fill(&self, sheet: &GradeSheet<'_>, submission: &Path, jobs: usize) -> Result<(), String> {
         let (limits, mut notes) = (self.budget.start(), Vec::new());
-        let has_lab_1 = self.rules.parts.iter().any(|part| part.name == MAP_REDUCE);
+        let has_lab_1 = self.rules.parts.iter().any(|part| part.name == "1");
         let is_result = |file: &Path| sheet.observer.has_written(file);
         let files = intake::read(submission, &self.skeleton, has_lab_1, &is_result, &mut notes);
         notes.iter().for_each(|note| sheet.note(note));

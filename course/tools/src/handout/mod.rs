@@ -10,7 +10,7 @@ use crate::carried::CARGO_CONFIG;
 use crate::kit::{Kit, prune_lock_file};
 use crate::output::{FileTree, require_empty, wrap, write_tree};
 use crate::planted::reference_suite;
-use crate::selection::{ALL, MAP_REDUCE, lab_of, select_parts};
+use crate::selection::{ALL, lab_of, select_parts};
 use crate::skeleton::{cut_files, solution_files};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -59,9 +59,6 @@ pub fn create(args: &NewCourseArgs) -> Result<u8, String> {
     let (dir, first) = (userio::path::quoted(&args.dir), assigned.first().unwrap_or(&""));
     userio::outln!("Created a course with {}. Try it:", listed(&assigned));
     userio::outln!("  cd {dir} && cargo run -- run {first}");
-    if assigned.contains(MAP_REDUCE) {
-        userio::outln!("Lab 1 is graded only if you name it, with `--part 1` or `--part all`.");
-    }
     Ok(sim::cli::OK)
 }
 

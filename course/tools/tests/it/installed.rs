@@ -60,6 +60,8 @@ fn two_processes_at_once_write_the_same_complete_autograder() {
     let [one, other] = ["one.zip", "other.zip"].map(|it| fs::read(home.path().join(it)).unwrap());
     assert!(one == other, "the zip files differ");
     zip::ZipArchive::new(std::io::Cursor::new(one)).unwrap().extract(&home).unwrap();
+    let script = read(home.path().join("run_autograder"));
+    assert!(script.contains("--part 1 --part 2 --part 3A"), "each lab is graded: {script}");
     let mut tree = Command::new(env!("CARGO"));
     tree.args(["tree", "--locked", "--offline", "-p", "course"]);
     assert_succeeds(tree.current_dir(home.path().join("kit")).output());
