@@ -63,28 +63,24 @@ struct EnvState {
 
 impl Env {
     /// Wraps the environment of one boot. For the tester, which calls this once for each boot.
-    #[doc(hidden)]
     pub fn new(node: labrpc::Env, settings: RunSettings) -> Env {
         let rng = Mutex::new(node.rng("labs"));
         let state = Arc::new(EnvState { settings, rng, handlers: Mutex::default() });
         Env { node, state, gate: None, announcer: None }
     }
 
-    /// The same environment, which tells the tester what each call and reply contains.
-    #[doc(hidden)]
+    /// For the tester: the same environment, which reports what each call and reply contains.
     pub fn with_announcer(self, announcer: Announcer) -> Env {
         Env { announcer: Some(announcer), ..self }
     }
 
     /// The same environment, but each call first waits for `gate`, and is lost if the result is
     /// false. The tester uses this to crash, pause or partition a client between two calls.
-    #[doc(hidden)]
     pub fn with_gate(&self, gate: CallGate) -> Env {
         Env { gate: Some(gate), ..self.clone() }
     }
 
     /// Waits for the gate, as a call does. For the tester.
-    #[doc(hidden)]
     pub async fn passes_gate(&self, to: NodeId, kind: Kind) -> bool {
         match &self.gate {
             Some(gate) => gate(to, kind).await,
@@ -183,7 +179,6 @@ impl Env {
     }
 
     /// Whether the run plants this bug. Only the reference solution has planted bugs.
-    #[doc(hidden)]
     pub fn bug(&self, name: &str) -> bool {
         self.state.settings.bug.as_deref() == Some(name)
     }

@@ -26,13 +26,9 @@ mod submission;
 pub mod txn;
 
 pub use bytes::Bytes;
-#[doc(hidden)]
-pub use env::{CallGate, RunSettings};
-pub use env::{Env, Rpc};
+pub use env::{CallGate, Env, Rpc, RunSettings};
 pub use labrpc::{Index, Kind, NodeId, Rng, Term, Time};
-#[doc(hidden)]
-pub use submission::PlantedBug;
-pub use submission::{FullSubmission, Submission};
+pub use submission::{FullSubmission, PlantedBug, Submission};
 
 /// Lets you write the methods of a trait as `async fn`.
 ///

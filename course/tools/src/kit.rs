@@ -21,7 +21,6 @@ pub const KIT_VARIABLE: &str = "SHARDLAB_KIT";
 
 /// The environment variable with the arguments of `cargo build` that select the profile, packages
 /// and features in a checkout. With those of an earlier build, the kit compiles no library again.
-#[doc(hidden)]
 pub const BUILD_VARIABLE: &str = "SHARDLAB_KIT_BUILD";
 
 const MAIN: &str = "tester::main(solution::submission())";
@@ -82,12 +81,6 @@ impl Kit {
         named_checkout().unwrap_or_else(|| carried::kit(prune_lock_file))
     }
 
-    /// Like [`sources`](Self::sources), but hides an error: then [`open`](Self::open) refuses the
-    /// result.
-    pub fn default_checkout() -> PathBuf {
-        Kit::sources().unwrap_or_else(|_| std::env::var_os(KIT_VARIABLE).unwrap_or_default().into())
-    }
-
     /// Builds the libraries in the target directory of a checkout, with the versions of its lock
     /// file. Uses the network only if Cargo has not downloaded these versions yet.
     ///
@@ -104,7 +97,6 @@ impl Kit {
 
     /// Like [`open`](Self::open), with a value for [`BUILD_VARIABLE`], and a level of optimization
     /// for solutions.
-    #[doc(hidden)]
     pub fn open_with(checkout: &Path, build: Option<&str>, opt_level: u8) -> Result<Kit, String> {
         Kit::build(checkout, build, opt_level, &|_| {})
     }

@@ -8,10 +8,10 @@ use std::sync::Arc;
 const PIECE: usize = 32;
 const NO_FAULTS: &str = "the disk of lab 1 has no faults";
 
-/// What a worker does to a file.
-#[doc(hidden)]
+/// For the tester: what a worker does to a file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum FileAction {
+    /// Reads its contents.
     Read,
     /// Opens the file to replace its contents.
     Write,
@@ -19,17 +19,20 @@ pub enum FileAction {
     Append,
     /// Gives another file this name.
     Rename,
+    /// Deletes the file.
     Remove,
 }
 
-/// An operation on a file.
-#[doc(hidden)]
+/// For the tester: an operation on a file.
 #[derive(Clone, Copy)]
 pub struct FileUse<'a> {
+    /// What the worker did.
     pub action: FileAction,
+    /// The name of the file.
     pub name: &'a str,
     /// The name that the file had before a rename.
     pub old_name: Option<&'a str>,
+    /// False if the file did not exist.
     pub has_succeeded: bool,
     /// As `file:line`.
     pub line: Option<&'a str>,
@@ -46,7 +49,7 @@ pub struct SharedFiles {
 }
 
 impl SharedFiles {
-    #[doc(hidden)]
+    /// For the tester, which passes the result to a worker.
     pub fn new(env: &Env, host: Arc<dyn WorkerHost>) -> SharedFiles {
         SharedFiles { node: env.node.clone(), host }
     }

@@ -2,9 +2,7 @@
 
 mod files;
 
-pub use files::SharedFiles;
-#[doc(hidden)]
-pub use files::{FileAction, FileUse};
+pub use files::{FileAction, FileUse, SharedFiles};
 
 use crate::{Env, Rpc};
 use labrpc::NodeId;
@@ -68,7 +66,6 @@ pub fn partition(key: &str, reduce_tasks: usize) -> usize {
 }
 
 /// The tester's side of one worker.
-#[doc(hidden)]
 pub trait WorkerHost: Send + Sync {
     /// Returns the result of the map function, and the time that it takes.
     fn map(&self, input: &str, contents: &str, line: Option<&str>) -> (Vec<KeyValue>, Duration);
@@ -88,7 +85,7 @@ pub struct Application {
 }
 
 impl Application {
-    #[doc(hidden)]
+    /// For the tester, which passes the result to a worker.
     pub fn new(env: Env, host: Arc<dyn WorkerHost>) -> Application {
         Application { env, host }
     }

@@ -8,7 +8,6 @@
 mod log;
 mod message;
 mod node;
-#[doc(hidden)]
 pub mod storage;
 
 pub use log::{Entry, Log, Snapshot};
@@ -16,9 +15,7 @@ pub use message::{
     AppendEntries, AppendEntriesReply, AppendOutcome, InstallSnapshot, InstallSnapshotReply,
     Message, RequestVote, RequestVoteReply,
 };
-pub use node::{Applies, Io, RaftNode};
-#[doc(hidden)]
-pub use node::{StepPhase, boot_for_tester};
+pub use node::{Applies, Io, RaftNode, StepPhase, boot_for_tester};
 
 use bytes::Bytes;
 use labrpc::{Index, NodeId, Term, Time};

@@ -39,16 +39,17 @@ pub struct Io {
     deferred: Vec<(StepPhase, DeferredReport)>,
 }
 
-/// The lock keeps [`Io`] `Sync`, as it is in release 0.1.1.
-type DeferredReport = Mutex<Box<dyn FnOnce() + Send>>;
+type DeferredReport = Box<dyn FnOnce() + Send + Sync>;
 
-/// A moment after a method of the server has returned. Events show its new state, and then its
-/// effects happen.
-#[doc(hidden)]
+/// For the tester: a moment after a method of the server has returned. Events show its new state,
+/// and then its effects happen.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum StepPhase {
+    /// The trace does not show the new state yet.
     BeforeEvents,
+    /// The trace shows the new state, but no effect has happened.
     BeforeEffects,
+    /// All effects have happened.
     AfterEffects,
 }
 
@@ -90,20 +91,18 @@ impl Io {
         self.effects.push(RaftEffect::Apply(message));
     }
 
-    /// See [`Env::is_tested`].
+    /// Whether this part or a later one is tested.
     #[doc(hidden)]
     pub fn is_tested(&self, part: &str) -> bool {
         self.env.is_tested(part)
     }
 
     /// See [`Env::bug`].
-    #[doc(hidden)]
     pub fn bug(&self, name: &str) -> bool {
         self.env.bug(name)
     }
 
     /// For the tester: the messages of this step so far, with their receivers.
-    #[doc(hidden)]
     pub fn sent(&self) -> impl Iterator<Item = (NodeId, &Message)> {
         self.effects.iter().filter_map(|effect| match effect {
             RaftEffect::Send(to, message, _) => Some((*to, message)),
@@ -112,27 +111,24 @@ impl Io {
     }
 
     /// For the tester: takes back the replies to an `AppendEntries` that no leader has sent.
-    #[doc(hidden)]
     pub fn discard_append_replies(&mut self) {
         self.effects
             .retain(|it| !matches!(it, RaftEffect::Send(_, Message::AppendEntriesReply(_), _)));
     }
 
     /// For the tester: reports on this step once the trace shows it.
-    #[doc(hidden)]
-    pub fn defer(&mut self, until: StepPhase, report: impl FnOnce() + Send + 'static) {
-        self.deferred.push((until, DeferredReport::new(Box::new(report))));
+    pub fn defer(&mut self, until: StepPhase, report: impl FnOnce() + Send + Sync + 'static) {
+        self.deferred.push((until, Box::new(report)));
     }
 
     fn reach(&mut self, phase: StepPhase) {
         for (_, report) in self.deferred.extract_if(.., |(until, _)| *until == phase) {
-            report.into_inner().expect("nothing takes this lock")();
+            report();
         }
     }
 }
 
 /// [`RaftNode::boot_for_tester`] with a closure. It has this name so that the grader refuses it.
-#[doc(hidden)]
 pub fn boot_for_tester(
     env: &Env,
     config: RaftConfig,
@@ -150,7 +146,6 @@ impl RaftNode {
     ///
     /// # Errors
     /// The disk has failed.
-    #[doc(hidden)]
     pub fn boot_for_tester(
         env: &Env,
         config: RaftConfig,

@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 /// A solution runs only a few seeds here, which takes less time than to optimize it. The tests of
 /// the command `grade` use optimized solutions.
 pub static KIT: LazyLock<Kit> =
-    LazyLock::new(|| Kit::open_with(&Kit::default_checkout(), Some(&this_build()), 0).unwrap());
+    LazyLock::new(|| Kit::open_with(&Kit::sources().unwrap(), Some(&this_build()), 0).unwrap());
 
 /// The arguments of `cargo build` that select these tests.
 pub fn this_build() -> String {

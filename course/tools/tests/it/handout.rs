@@ -17,7 +17,7 @@ pub fn assert_self_contained(dir: &Path) {
     let local = Vec::from_iter(packages.lines().filter(|line| line.contains("(/")));
     assert!(local.iter().any(|line| line.starts_with("sim ")), "{packages}");
     assert!(local.iter().all(|line| line.contains(dir.to_str().unwrap())), "{packages}");
-    let ours = read(course::kit::Kit::default_checkout().join("Cargo.lock"));
+    let ours = read(course::kit::Kit::sources().unwrap().join("Cargo.lock"));
     let theirs = read(dir.join("Cargo.lock"));
     assert!(theirs.lines().filter(|it| it.starts_with("checksum")).all(|it| ours.contains(it)));
 }

@@ -18,19 +18,19 @@ fn kills(plans: &[String], options: &[&str]) -> (i32, String) {
 }
 
 fn answer(bug: &str) -> Plan {
-    Plan::from_json(&read(Kit::default_checkout().join(format!("{ANSWERS}/{bug}.json")))).unwrap()
+    Plan::from_json(&read(Kit::sources().unwrap().join(format!("{ANSWERS}/{bug}.json")))).unwrap()
 }
 
 #[test]
 fn the_answers_kill_all_five_bugs() {
-    let files = std::fs::read_dir(Kit::default_checkout().join(ANSWERS)).unwrap();
+    let files = std::fs::read_dir(Kit::sources().unwrap().join(ANSWERS)).unwrap();
     let (code, printed) = kills(&Vec::from_iter(files.map(|file| read(file.unwrap().path()))), &[]);
     assert!(code == 0 && printed.ends_with("Score: 5 of 5\n"), "{printed}");
 }
 
 #[test]
 fn the_example_of_the_chapter_kills_its_own_bug_and_none_of_the_five() {
-    let chapter = read(Kit::default_checkout().join("course/book/src/kill-the-bugs.md"));
+    let chapter = read(Kit::sources().unwrap().join("course/book/src/kill-the-bugs.md"));
     let example = [chapter.split("```json").nth(1).unwrap().split("```").next().unwrap().into()];
     assert_eq!(kills(&example, &["--bugs", "refusals-count-as-votes"]).0, 0);
     let (code, printed) = kills(&example, &[]);

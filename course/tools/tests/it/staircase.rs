@@ -16,7 +16,7 @@ use tester::{CoursePart, all_parts};
 const TELLING_LENGTH: usize = 30;
 
 fn reference() -> SolutionFiles {
-    solution_files(&Kit::default_checkout()).unwrap()
+    solution_files(&Kit::sources().unwrap()).unwrap()
 }
 
 /// Runs one test for one seed. A campaign of several would stop at the first that is not written.
