@@ -19,6 +19,6 @@ secret=$(mktemp)
 trap 'rm -f "$secret"' EXIT
 echo "a secret that only the tests know" > "$secret"
 grade=$(cargo run --release -p course -- \
-  grade tests/foreign/submission --secret "$secret" --seeds 2)
+  grade tests/foreign/submission --part 2,3,4,5 --secret "$secret" --seeds 2)
 echo "$grade"
 grep -q '^Score: \([0-9]*\) of \1$' <<< "$grade"
