@@ -1,5 +1,5 @@
-//! Temporary files. `drop` removes one, and if its process is killed, so does the next writer of the
-//! same file, because an unfinished backup can be large.
+//! Temporary files. `drop` removes one, and if its process is killed, so does the next writer of
+//! the same file, because an unfinished backup can be large.
 
 use super::OWNER_ONLY;
 use super::place::directory_of;
