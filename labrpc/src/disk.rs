@@ -2,7 +2,6 @@
 
 use crate::disk_op::{DiskError, DiskOp};
 use crate::env::Env;
-use crate::settings::FileSystem;
 use bytes::Bytes;
 
 /// The disk of a node: one flat directory of named files.
@@ -111,22 +110,6 @@ impl Disk {
     /// [`DiskError::Failed`].
     pub async fn sync_dir(&self) -> Result<(), DiskError> {
         self.env.disk_op(DiskOp::SyncDir).await
-    }
-
-    /// Whether the run simulates a [`FileSystem`] with real directories.
-    #[doc(hidden)]
-    pub fn has_directories(&self) -> bool {
-        FileSystem::of(&self.env.tuning()).is_some()
-    }
-
-    /// Syncs the directory at `path`, which ends with `/` or is empty for the root. On a flat disk,
-    /// this is the same as [`Disk::sync_dir`].
-    ///
-    /// # Errors
-    /// [`DiskError::Failed`].
-    #[doc(hidden)]
-    pub async fn sync_dir_at(&self, path: &str) -> Result<(), DiskError> {
-        if self.has_directories() { self.sync(path).await } else { self.sync_dir().await }
     }
 
     /// Reads a whole file.

@@ -89,6 +89,9 @@ fn simulate(
     };
     run(setup, move |lab| async move {
         lab.tune(spec.tuning(system.options().own_settings));
+        if let Some(model) = system.options().file_system {
+            lab.use_file_system(model);
+        }
         if record != Record::Nothing {
             lab.trace_activity();
         }

@@ -45,7 +45,6 @@ pub(super) struct GoPrograms {
 impl GoPrograms {
     pub(super) fn new(part: GoPart, bug: Option<String>, referee: Arc<dyn Referee>) -> GoPrograms {
         let network = StreamNetwork::default();
-        network.follow_linux();
         network.share_localhost();
         referee.add_checker(Box::new(NetworkWatcher(network.clone())));
         let metadata = FileMetadata::default();
