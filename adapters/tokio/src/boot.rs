@@ -47,7 +47,7 @@ impl BootRuntime {
                      `sim_tokio::task`, `sim_tokio::fs` or `sim_tokio::net`"
                 )
             });
-        let os = machine.follows_linux.then(|| NodeOs::new(&machine)).flatten();
+        let os = NodeOs::new(&machine);
         let mut driver = RuntimeDriver { runtime: None, machine: machine.clone(), os };
         let runtime = driver.enter(|| match &driver.os {
             Some(os) => os.build_runtime(&mut builder),

@@ -9,9 +9,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use labrpc::lock;
 use sim_model::system::black_box::Referee;
-use sim_streams::{
-    MethodCall, MethodCaller, MethodOutcome, STORE_CALLS, ServerLoad, shown,
-};
+use sim_streams::{MethodCall, MethodCaller, MethodOutcome, STORE_CALLS, ServerLoad, shown};
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::fmt;
@@ -169,7 +167,6 @@ impl<C: Clone + Send + 'static> TokioClient<C> {
         let errors = if result.is_ok() { 0 } else { errors + 1 };
         let is_kept = match result {
             Ok(_) => true,
-            _ if !self.runtime.machine.follows_linux => false,
             // The operation was cancelled from outside, so the client had no chance to clean up.
             Err(Failure::Timeout) => false,
             Err(Failure::Error(_)) => {

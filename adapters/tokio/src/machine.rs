@@ -4,7 +4,6 @@ use crate::counts::SharedCounts;
 use crate::open_files::OpenFiles;
 use futures::FutureExt;
 use futures::task::AtomicWaker;
-use labrpc::settings::{CONNECTION_RESETS, LINUX_TCP};
 use labrpc::{Env, Time, lock};
 use sim_model::system::black_box::Referee;
 use sim_streams::StreamHost;
@@ -60,8 +59,6 @@ pub(crate) struct BootMachine {
     pub(crate) service: Option<ServiceHost>,
     /// Whether `std::time` shows this node's time.
     pub(crate) has_own_clocks: AtomicBool,
-    /// False for plans from release 0.1.3, which keep their runs.
-    pub(crate) follows_linux: bool,
     /// The task of the simulator that steps the runtime.
     pub(crate) driver: Arc<AtomicWaker>,
     /// Whether this is a client between two operations.
@@ -74,14 +71,10 @@ pub(crate) struct BootMachine {
 
 impl BootMachine {
     pub(crate) fn new(env: &Env, service: Option<ServiceHost>) -> Arc<BootMachine> {
-        let tuning = env.tuning();
-        let has_resets = CONNECTION_RESETS.get(&tuning).is_some_and(|it| it > 0);
-        let follows_linux = LINUX_TCP.get(&tuning) == Some(1) || has_resets;
         Arc::new(BootMachine {
             env: env.clone(),
             service,
             has_own_clocks: AtomicBool::default(),
-            follows_linux,
             driver: Arc::default(),
             is_resting: AtomicBool::default(),
             open_files: Mutex::default(),

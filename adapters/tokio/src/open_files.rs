@@ -54,18 +54,15 @@ impl OpenFiles {
         }
     }
 
-    /// Makes a change that takes this name from its file. Whoever has it open can still read it,
-    /// except on the flat disk of plans from release 0.1.3.
+    /// Makes a change that takes this name from its file. Whoever has it open can still read it.
     pub(crate) fn unlink(
         &mut self,
         disk: &BlockingDisk,
         name: &str,
-        has_directories: bool,
         change: impl FnOnce() -> io::Result<()>,
     ) -> io::Result<()> {
         let is_open = self.0.values().any(|it| it.name() == Some(name));
-        let is_kept = is_open && has_directories;
-        let content = is_kept.then(|| disk.read(name).ok()).flatten().map(Bytes::from);
+        let content = is_open.then(|| disk.read(name).ok()).flatten().map(Bytes::from);
         change()?;
         self.0.retain(|_, it| it.name() != Some(name) || content.is_some());
         for entry in self.0.values_mut().filter(|it| it.name() == Some(name)) {

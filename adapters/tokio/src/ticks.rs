@@ -1,7 +1,7 @@
 //! Steps a paused runtime each millisecond, because tokio does not tell when its next timer is due.
 //!
-//! This serves where [`os`](crate::os) cannot: on systems other than Linux, for the adapters of
-//! libraries, and for plans from release 0.1.3, whose ticks are part of their digest.
+//! This serves where [`os`](crate::os) cannot: on systems other than Linux, and for the adapters
+//! of libraries.
 
 use crate::machine::BootMachine;
 use std::sync::atomic::Ordering::Relaxed;

@@ -32,7 +32,9 @@ fn run(disk: &mut SimDisk, script: &str) {
 /// A disk on which the names that `setup` creates are durable.
 fn disk_with(model: Option<FileSystem>, setup: &str) -> SimDisk {
     let mut disk = SimDisk::default();
-    disk.use_file_system(model);
+    if let Some(model) = model {
+        disk.use_file_system(model);
+    }
     run(&mut disk, setup);
     disk.sync_dir();
     disk
@@ -78,6 +80,12 @@ fn rotating_a_log_never_loses_the_synced_file() {
         expect(model, "put log x", rotation, &["log=x", "old=x", "log old=x"]);
     }
     assert!(outcomes(None, "put log x", rotation).contains("log"), "the flat disk loses it");
+}
+
+#[test]
+fn on_a_flat_disk_a_sync_of_any_directory_covers_all_names() {
+    let states = outcomes(None, "create d/; put d/a x", "mv d/ e/; create b; sync e/");
+    assert_eq!(Vec::from_iter(states), ["b e/ e/a=x"]);
 }
 
 #[test]

@@ -5,8 +5,9 @@
 //! failure independently, so a later one may survive without an earlier one, and a write may
 //! survive in part.
 //!
-//! By default the disk has one flat directory. With the setting `file_system`, [`Directories`]
-//! decides instead which names are durable, and which changes can survive without others.
+//! Like a real node's, the disk is one directory, whose sync makes all names durable. For programs
+//! that use paths, [`Directories`] decides instead which names are durable, and which changes can
+//! survive without others.
 //!
 //! A simulated disk is only a data structure, without a notion of time, nodes or tasks.
 
@@ -32,6 +33,8 @@ const SECTOR: u64 = 512;
 const BLOCK: u64 = 4096;
 /// A write that tears early keeps fewer bytes.
 const EARLY_TEAR: u64 = 48;
+/// The inode number of the directory of a disk without [`Directories`]. No file has it.
+const ONLY_DIRECTORY: u32 = 0;
 
 /// A change to a file that is not durable yet.
 #[derive(Clone, Debug)]
@@ -195,9 +198,12 @@ pub(crate) struct SimDisk {
 }
 
 impl SimDisk {
-    /// Gives the disk real directories, unless `model` is `None`.
-    pub fn use_file_system(&mut self, model: Option<FileSystem>) {
-        let Some(model) = model else { return };
+    pub fn has_directories(&self) -> bool {
+        self.directories.is_some()
+    }
+
+    /// Gives the disk a tree of directories.
+    pub fn use_file_system(&mut self, model: FileSystem) {
         self.sync_dir();
         self.directories = Some(Box::new(Directories::new(model, &self.durable)));
     }
@@ -236,11 +242,6 @@ impl SimDisk {
         };
         directories.relink(&self.current, inode, from, to);
         change.apply(&mut self.current);
-        if let Some((from, to)) = from.zip(to)
-            && is_directory(from)
-        {
-            self.current.move_children(from, to);
-        }
     }
 
     /// Adds the patch that `make` returns for the file's present length.
@@ -343,14 +344,16 @@ impl SimDisk {
     /// Like [`SimDisk::sync_point`], but also accepts a directory that was never created, such as
     /// the root.
     pub fn begin_sync(&mut self, path: &str) -> Result<SyncPoint, DiskError> {
-        if let Some(directories) = &mut self.directories
-            && is_directory(path)
-            && self.current.get(path).is_none()
-        {
-            let inode = directories.directory(&self.current, path);
-            return Ok(SyncPoint { inode, up_to: 0, issued_at: directories.next_number() });
+        match &mut self.directories {
+            Some(directories) if is_directory(path) && self.current.get(path).is_none() => {
+                let inode = directories.directory(&self.current, path);
+                Ok(SyncPoint { inode, up_to: 0, issued_at: directories.next_number() })
+            }
+            None if is_directory(path) => {
+                Ok(SyncPoint { inode: ONLY_DIRECTORY, up_to: 0, issued_at: 0 })
+            }
+            _ => self.sync_point(path),
         }
-        self.sync_point(path)
     }
 
     /// Completes a sync. The covered changes become durable on success. On failure the covered
@@ -358,6 +361,8 @@ impl SimDisk {
     pub fn sync(&mut self, point: SyncPoint, success: bool) {
         if let Some(inode) = self.inodes.get_mut(&point.inode) {
             inode.settle(point.up_to, success);
+        } else if success && point.inode == ONLY_DIRECTORY {
+            self.sync_dir();
         }
         if let Some(directories) = &mut self.directories
             && success

@@ -8,7 +8,6 @@ use super::node::{Node, store_waker};
 use super::observe::{DiskAct, Effect, Observed};
 use super::world::{BootId, Scheduled, World};
 use crate::disk_op::{DiskError, DiskOp};
-use crate::settings::FileSystem;
 use crate::{NodeId, Tuning, settings};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
@@ -18,21 +17,21 @@ const LARGE_DISK: u64 = 1 << 40;
 
 /// The bytes that stay free when a fault lowers the capacity. `None` if the capacity is a plain
 /// limit on writes, which nodes cannot see.
-fn room_left(tuning: &Tuning) -> Option<u64> {
-    settings::DISK_ROOM_LEFT.get(tuning).or(FileSystem::of(tuning).map(|_| 0))
+fn room_left(disk: &SimDisk, tuning: &Tuning) -> Option<u64> {
+    settings::DISK_ROOM_LEFT.get(tuning).or(disk.has_directories().then_some(0))
 }
 
 /// Whether a write of `len` bytes does not fit on a disk of this capacity.
 fn exceeds(capacity: u64, disk: &SimDisk, op: &DiskOp<'_>, len: usize, tuning: &Tuning) -> bool {
     let overwritten = match op {
-        DiskOp::WriteAt { file, offset, .. } if room_left(tuning).is_some() => {
+        DiskOp::WriteAt { file, offset, .. } if room_left(disk, tuning).is_some() => {
             disk.size(file).unwrap_or(0).saturating_sub(*offset)
         }
         _ => 0,
     };
     let growth = (len as u64).saturating_sub(overwritten);
     // A truncation can grow the files beyond the capacity, and overwrites must still succeed.
-    let needs_room = growth > 0 || FileSystem::of(tuning).is_none();
+    let needs_room = growth > 0 || !disk.has_directories();
     needs_room && disk.used_bytes() + growth > capacity
 }
 
@@ -275,15 +274,16 @@ impl World {
 
     /// What a node learns if it asks for the free room on its disk.
     pub fn free_bytes(&self, node: NodeId) -> Option<u64> {
-        room_left(&self.tuning)?;
         let Node { disk, disk_conditions, .. } = &self.nodes[self.disk_slot(node)];
+        room_left(disk, &self.tuning)?;
         Some(disk_conditions.capacity.unwrap_or(LARGE_DISK).saturating_sub(disk.used_bytes()))
     }
 
     /// A lower capacity of a file system means that other programs take room. They cannot take
     /// what the node has, and they leave some.
     pub fn set_disk_conditions(&mut self, node: NodeId, mut conditions: DiskConditions) {
-        let left = room_left(&self.tuning).zip(self.free_bytes(node));
+        let left =
+            room_left(&self.nodes[node.slot()].disk, &self.tuning).zip(self.free_bytes(node));
         let node = &mut self.nodes[node.slot()];
         if let Some(((left, free), capacity)) = left.zip(conditions.capacity.as_mut()) {
             *capacity = (node.disk.used_bytes() + left.min(free)).max(*capacity);

@@ -1,5 +1,6 @@
 //! The names of the files on a simulated disk, and changes to them.
 
+use super::directories::is_directory;
 use std::sync::Arc;
 
 pub(super) type Name = Arc<str>;
@@ -27,7 +28,7 @@ impl FileNames {
     }
 
     /// Moves everything below the directory `from` to the directory `to`.
-    pub(super) fn move_children(&mut self, from: &str, to: &str) {
+    fn move_children(&mut self, from: &str, to: &str) {
         for (name, inode) in std::mem::take(&mut self.0) {
             let moved = name.strip_prefix(from).map(|rest| Name::from(format!("{to}{rest}")));
             self.insert(moved.unwrap_or(name), inode);
@@ -57,6 +58,9 @@ impl NameChange {
                 // The creation of `from` may have been lost, so the change refers to the inode.
                 names.remove(from);
                 names.insert(to.clone(), *inode);
+                if is_directory(from) {
+                    names.move_children(from, to);
+                }
             }
             NameChange::Remove { name } => {
                 names.remove(name);

@@ -79,7 +79,7 @@ pub use view::View;
 use crate::env::Env;
 use crate::id::NodeId;
 use crate::rng::Reseed;
-use crate::settings;
+use crate::settings::{self, FileSystem};
 use crate::time::Time;
 use crate::tuning::Tuning;
 use futures::future::LocalBoxFuture;
@@ -264,10 +264,17 @@ impl SimHandle {
     pub fn tune(&self, tuning: Tuning) {
         let mut world = self.env.shared.lock();
         world.net.queue_bytes = settings::LINK_QUEUE_BYTES.get(&tuning);
-        for node in &mut world.nodes {
-            node.disk.use_file_system(settings::FileSystem::of(&tuning));
-        }
         world.tuning = tuning;
+    }
+
+    /// Gives all disks a tree of directories instead of a single one, for programs that use paths.
+    /// Call this before the first node starts.
+    pub fn use_file_system(&self, model: FileSystem) {
+        let mut world = self.env.shared.lock();
+        world.file_system = Some(model);
+        for node in &mut world.nodes {
+            node.disk.use_file_system(model);
+        }
     }
 
     /// Makes this run a fork of the run with the same setup. Call this before the first event. The

@@ -128,6 +128,8 @@ pub(crate) struct World {
     pub outcome_seed: u64,
     pub fork: ForkState,
     pub tuning: Tuning,
+    /// `None` if each disk is one directory.
+    pub file_system: Option<FileSystem>,
     /// The line of code that causes the next event. It is not part of the digest.
     pub source: Option<SourceLine>,
     /// Virtual time in nanoseconds since the start, updated when the world is locked.
@@ -177,6 +179,7 @@ impl World {
             outcome_seed: seed,
             fork: ForkState::default(),
             tuning: Tuning::default(),
+            file_system: None,
             source: None,
             now: 0,
             timer,
@@ -213,7 +216,9 @@ impl World {
             let slot = self.nodes.len() as u64;
             let offset = HashRng::new(self.seed, [slot, 0, 0xc10c]).below(86_400_000_000_000);
             let mut added = Node::new(offset);
-            added.disk.use_file_system(FileSystem::of(&self.tuning));
+            if let Some(model) = self.file_system {
+                added.disk.use_file_system(model);
+            }
             self.nodes.push(added);
             self.machines.push(None);
         }

@@ -32,11 +32,6 @@ impl StreamNetwork {
         lock(&self.0).port_owners.get_or_insert_default();
     }
 
-    /// Gives connections the timers and errors of Linux, instead of those of release 0.1.3.
-    pub fn follow_linux(&self) {
-        lock(&self.0).follows_linux = true;
-    }
-
     /// Gives each node a new address whenever it restarts.
     pub fn change_addresses(&self) {
         lock(&self.0).addresses.get_or_insert_default();
@@ -49,16 +44,11 @@ impl StreamNetwork {
 
     /// Call this once in each boot. The streams then receive all one-way messages of the node.
     pub fn attach(&self, env: &Env) -> StreamHost {
-        let now = env.now();
         let splits = Arc::new(Mutex::new(env.rng("split reads")));
         let lookups = Arc::new(Mutex::new(env.rng("failed lookups")));
-        lock(&self.0).boot(env.id(), env.boot(), now);
+        lock(&self.0).boot(env.id(), env.boot());
         let host = StreamHost { network: self.clone(), env: env.clone(), splits, lookups };
-        let follows_linux = lock(&self.0).follows_linux;
-        match follows_linux {
-            true => env.spawn_in_kernel(host.clone().serve()),
-            false => env.spawn(host.clone().serve()),
-        }
+        env.spawn_in_kernel(host.clone().serve());
         host
     }
 
@@ -101,7 +91,7 @@ impl StreamNetwork {
         for lost in ends {
             if is_reachable(&lost) {
                 kernels.end_soon(lost);
-            } else if kernels.follows_linux {
+            } else {
                 kernels.cut_off.push(lost);
             }
         }
@@ -125,11 +115,6 @@ impl StreamHost {
         let kernels = lock(&self.network.0);
         let fails = !is_own && lock(&self.lookups).chance(kernels.chances.failed_lookup);
         (!fails).then(|| kernels.address(node))
-    }
-
-    /// Whether the plan has the setting `linux_tcp`.
-    pub fn follows_linux(&self) -> bool {
-        lock(&self.network.0).follows_linux
     }
 
     /// Port 0 stands for a free one.
@@ -348,17 +333,13 @@ impl ByteStream {
 
     /// What a read or a write returns for the error that has stopped it.
     fn report(&self, error: StreamError) -> StreamError {
-        match self.host.with(|it| it.follows_linux) {
-            Ok(true) => self.with(ConnectionEnd::take_error).unwrap_or(error),
-            _ => error,
-        }
+        self.with(ConnectionEnd::take_error).unwrap_or(error)
     }
 
-    /// Changes the keep-alive options. As on Linux, keep-alive is off at first. In a plan without
-    /// `linux_tcp`, sockets have no options, and `change` is not called.
+    /// Changes the keep-alive options. As on Linux, keep-alive is off at first.
     pub fn set_keep_alive(&self, change: impl FnOnce(&mut KeepAlive)) {
         _ = self.host.with(|it| {
-            if let Some(end) = it.ends.get_mut(&self.id).filter(|_| it.follows_linux) {
+            if let Some(end) = it.ends.get_mut(&self.id) {
                 change(&mut end.keep_alive);
                 end.probe_timer.stop();
                 wake(&mut it.kernel(self.id.node).task);

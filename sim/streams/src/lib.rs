@@ -11,7 +11,6 @@
 
 #![warn(missing_docs)]
 
-mod compat;
 mod connection;
 mod datagrams;
 mod host;

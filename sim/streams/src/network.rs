@@ -1,6 +1,5 @@
 //! What the kernels of all nodes know: ports and connections. Sends nothing and reads no clock.
 
-use crate::compat::{ENDLESS_BACKOFF, PROBE_PERIOD};
 use crate::connection::{ConnectionEnd, StreamError, wake};
 use crate::datagrams::DatagramPort;
 use crate::segment::{EndId, Ipv4Addr, Segment, SegmentContent, SocketAddrV4};
@@ -79,8 +78,6 @@ pub(crate) struct Kernel {
     pub(crate) task: Option<Waker>,
     /// With the time at which each end learns of it.
     resets: Vec<(LostPeer, Option<Time>)>,
-    /// See [`crate::compat`].
-    pub(crate) next_probes: Time,
 }
 
 #[derive(Default)]
@@ -93,8 +90,6 @@ pub(crate) struct Kernels {
     pub(crate) killed: BTreeSet<NodeId>,
     /// The ends that will learn of a killed peer when a cut link is restored.
     pub(crate) cut_off: Vec<LostPeer>,
-    /// The setting `linux_tcp`.
-    pub(crate) follows_linux: bool,
     pub(crate) chances: FaultChances,
     /// With the setting `address_changes`: the address of each node in its latest boot.
     pub(crate) addresses: Option<BTreeMap<NodeId, Ipv4Addr>>,
@@ -106,7 +101,7 @@ pub(crate) struct Kernels {
 }
 
 impl Kernels {
-    pub(crate) fn boot(&mut self, node: NodeId, boot: Boot, now: Time) {
+    pub(crate) fn boot(&mut self, node: NodeId, boot: Boot) {
         let kernel = Kernel {
             boot,
             ports: BTreeMap::new(),
@@ -114,7 +109,6 @@ impl Kernels {
             outbox: VecDeque::new(),
             task: None,
             resets: Vec::new(),
-            next_probes: now + PROBE_PERIOD,
         };
         self.running.insert(node, kernel);
         self.killed.remove(&node);
@@ -238,7 +232,7 @@ impl Kernels {
         end.is_abandoned = true;
         if !end.is_established {
             self.ends.remove(&id);
-        } else if !end.input.bytes.is_empty() || (end.resets_on_close && self.follows_linux) {
+        } else if !end.input.bytes.is_empty() || end.resets_on_close {
             self.send(id, SegmentContent::Reset);
         } else if !end.output.has_ended {
             self.send(id, SegmentContent::Close);
@@ -287,9 +281,7 @@ impl Kernels {
         let refusal = Segment { to: to.other(), place: None, content: SegmentContent::Reset };
         let Some(place) = place else {
             return match content {
-                SegmentContent::KeepAlive if self.follows_linux && self.is_open(to) => {
-                    self.answer_probe(to)
-                }
+                SegmentContent::KeepAlive if self.is_open(to) => self.answer_probe(to),
                 SegmentContent::KeepAlive => self.post(refusal),
                 _ => self.reset(to),
             };
@@ -298,19 +290,19 @@ impl Kernels {
         let is_new = sender.is_some_and(|it| it.output.on_the_way.contains_key(&place));
         let was_closed_in_order = sender.is_some_and(|it| it.input.has_ended);
         if let (SegmentContent::Connect(from, at), true) = (&content, is_new) {
-            if self.follows_linux && self.is_backlog_full(to.node, *at) {
+            if self.is_backlog_full(to.node, *at) {
                 return;
             }
             self.accept(to, [*at, *from]);
         }
         // The kernel forgets a connection that has failed, even if its program has not closed it.
-        let end = self.ends.get_mut(&to).filter(|it| it.error.is_none() || !self.follows_linux);
+        let end = self.ends.get_mut(&to).filter(|it| it.error.is_none());
         match (end, content) {
             (Some(end), SegmentContent::Data(_)) if end.is_abandoned && is_new => {
                 self.send(to, SegmentContent::Reset);
             }
             (Some(end), content) => end.receive(place, content),
-            (None, SegmentContent::Close) if was_closed_in_order || !self.follows_linux => {}
+            (None, SegmentContent::Close) if was_closed_in_order => {}
             (None, SegmentContent::Reset) => {}
             (None, _) if is_new => return self.post(refusal),
             (None, _) => {}
@@ -320,10 +312,8 @@ impl Kernels {
                 output.retransmission.stop();
             }
             output.on_the_way.remove(&place);
-            if self.follows_linux {
-                // The sender's next timer may now be due long before the one that it waits for.
-                wake(&mut self.kernel(to.peer).task);
-            }
+            // The sender's next timer may now be due long before the one that it waits for.
+            wake(&mut self.kernel(to.peer).task);
         }
         [to, to.other()].into_iter().for_each(|it| self.forget_if_done(it));
     }
@@ -364,10 +354,9 @@ impl Kernels {
                 None => self.reset(end),
             }
         }
-        let probes = if self.follows_linux { Time::NEVER } else { self.probe_half_open(node, now) };
         let timers = self.run_timers(node, now);
         let resets = self.kernel(node).resets.iter().filter_map(|it| it.1);
-        resets.fold(probes.min(timers), Time::min)
+        resets.fold(timers, Time::min)
     }
 
     /// Retransmits, probes and times out a node's connections. Returns when the next one is due.
@@ -379,19 +368,14 @@ impl Kernels {
         for (id, end) in own {
             let is_idle = end.output.on_the_way.is_empty();
             let (action, due) = if !is_idle {
-                let backoff = match (self.follows_linux, end.is_established) {
-                    (true, true) => Backoff::ESTABLISHED,
-                    (true, false) => Backoff::CONNECTING,
-                    (false, _) => ENDLESS_BACKOFF,
-                };
+                let backoff =
+                    if end.is_established { Backoff::ESTABLISHED } else { Backoff::CONNECTING };
                 let timer = &mut end.output.retransmission;
                 (timer.poll_backoff(now, backoff), timer.due)
-            } else if self.follows_linux && !end.is_established {
+            } else if !end.is_established {
                 // The request has arrived, but not its answer. Linux would repeat the request.
                 (end.probe_timer.poll_backoff(now, Backoff::CONNECTING), end.probe_timer.due)
-            } else if self.follows_linux
-                && let Some(probing) = end.probing()
-            {
+            } else if let Some(probing) = end.probing() {
                 (end.probe_timer.poll_keep_alive(now, probing), end.probe_timer.due)
             } else {
                 continue;

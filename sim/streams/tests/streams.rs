@@ -92,14 +92,6 @@ impl Dialler {
 
 fn as_client<F: Future<Output = ()> + Send + 'static>(seed: u64, test: fn(Dialler) -> F) {
     let network = StreamNetwork::default();
-    network.follow_linux();
-    on_network(network, seed, test);
-}
-
-fn on_network<F>(network: StreamNetwork, seed: u64, test: fn(Dialler) -> F)
-where
-    F: Future<Output = ()> + Send + 'static,
-{
     let has_ended = Arc::new(Mutex::new(false));
     let observer = Box::new(Crashes(network.clone()));
     let end = has_ended.clone();
@@ -189,23 +181,6 @@ fn a_writer_waits_for_a_peer_that_does_not_read() {
 }
 
 #[test]
-fn in_an_old_plan_a_write_to_a_closed_peer_is_reset_at_once() {
-    for seed in 0..20 {
-        on_network(StreamNetwork::default(), seed, |it| async move {
-            let listener = it.host.listen("0.0.0.0:5".parse().unwrap()).unwrap();
-            let stream = it.dial("10.0.0.2:5").await.unwrap();
-            drop(listener);
-            for stream in [stream, it.dial(RUDE).await.unwrap()] {
-                assert_eq!(
-                    it.timed(write(&stream, &vec![0; 1 << 20])).await,
-                    (Err(StreamError::Reset), 0)
-                );
-            }
-        });
-    }
-}
-
-#[test]
 fn the_machine_of_a_killed_process_closes_resets_and_refuses_at_once() {
     as_client(0, |it| async move {
         let idle = it.dial(ECHO).await.unwrap();
@@ -216,22 +191,6 @@ fn the_machine_of_a_killed_process_closes_resets_and_refuses_at_once() {
         assert_eq!(it.timed(read(&idle)).await, (Ok(Vec::new()), 0));
         assert_eq!(it.timed(read(&unread)).await, (Err(StreamError::Reset), 0));
         assert!(matches!(it.timed(it.dial(ECHO)).await, (Err(StreamError::Refused), 0)));
-    });
-}
-
-#[test]
-fn an_old_plan_probes_a_half_open_connection_without_being_asked() {
-    on_network(StreamNetwork::default(), 0, |it| async move {
-        let idle = it.dial(ECHO).await.unwrap();
-        let busy = it.dial(ECHO).await.unwrap();
-        it.sim.execute(SimCommand::Crash { node: SERVER, power: true });
-        for _ in 0..4 {
-            write(&busy, b"x").await.unwrap();
-            it.env.sleep(Duration::from_secs(1)).await;
-        }
-        it.sim.execute(SimCommand::Boot { node: SERVER });
-        assert!(matches!(it.timed(read(&busy)).await, (Err(StreamError::Reset), 0..=2)));
-        assert!(matches!(it.timed(read(&idle)).await, (Err(StreamError::Reset), 8..=11)));
     });
 }
 

@@ -24,7 +24,7 @@ pub(super) struct Connection {
 
 impl Connection {
     pub(super) fn new(machine: &Arc<BootMachine>, bytes: ByteStream) -> Connection {
-        let longest_write = match bytes.is_remote() && machine.follows_linux {
+        let longest_write = match bytes.is_remote() {
             true => *machine.env.rng("send buffers").pick(&WRITE_BYTES),
             false => usize::MAX,
         };

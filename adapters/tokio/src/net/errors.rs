@@ -1,7 +1,5 @@
-//! The errors of Linux. A plan without `linux_tcp` keeps the texts of release 0.1.3, because they
-//! are part of its digest.
+//! The errors of sockets, as Linux reports them.
 
-use crate::machine::MACHINE;
 use sim_streams::StreamError;
 use std::io::{self, ErrorKind};
 
@@ -10,14 +8,9 @@ pub(super) const EDESTADDRREQ: i32 = 89;
 pub(super) const ENOTCONN: i32 = 107;
 pub(super) const EAFNOSUPPORT: i32 = 97;
 
-pub(super) fn follows_linux() -> bool {
-    MACHINE.try_with(|machine| machine.follows_linux).unwrap_or(false)
-}
-
 /// The error with this number. Other hosts would misread the number, so they get only the kind.
 pub(super) fn numbered(errno: i32, kind: ErrorKind) -> io::Error {
-    let has_numbers = cfg!(target_os = "linux") && follows_linux();
-    if has_numbers { io::Error::from_raw_os_error(errno) } else { kind.into() }
+    if cfg!(target_os = "linux") { io::Error::from_raw_os_error(errno) } else { kind.into() }
 }
 
 pub(super) fn io_error(error: StreamError) -> io::Error {

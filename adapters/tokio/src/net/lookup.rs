@@ -1,7 +1,7 @@
 //! Turns `HOST:PORT` into an address.
 
 use super::address::{Address, IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4};
-use super::errors::{EAFNOSUPPORT, follows_linux, lookup_error, numbered};
+use super::errors::{EAFNOSUPPORT, lookup_error, numbered};
 use crate::machine::{BootMachine, ServiceHost};
 use labrpc::{NodeId, lock};
 use sim_streams::{StreamHost, host_name};
@@ -55,28 +55,20 @@ pub(super) async fn first_success<T, F: Future<Output = io::Result<T>>>(
 }
 
 async fn resolve(machine: &BootMachine, text: &str) -> io::Result<SocketAddrV4> {
-    let service = service(machine)?;
-    match look_up(service, text) {
-        Ok(address) => Ok(address),
-        Err(why) if follows_linux() => {
-            // Otherwise a caller that retries at once would keep time from passing.
-            tokio::task::yield_now().await;
-            Err(why)
-        }
-        Err(_) => {
-            let servers = service.servers;
-            let why = format!("cannot resolve `{text}`; use s1 to s{servers} or IPv4, with a port");
-            Err(io::Error::new(ErrorKind::InvalidInput, why))
-        }
+    let found = look_up(service(machine)?, text);
+    if found.is_err() {
+        // Otherwise a caller that retries at once would keep time from passing.
+        tokio::task::yield_now().await;
     }
+    found
 }
 
 /// The IPv4 address that takes the place of this one.
 pub(super) fn in_simulation(address: SocketAddr) -> io::Result<SocketAddrV4> {
     let ip = match address.ip().to_canonical() {
         IpAddr::V4(ip) => ip,
-        ip if ip.is_unspecified() && follows_linux() => Ipv4Addr::UNSPECIFIED,
-        ip if ip.is_loopback() && follows_linux() => Ipv4Addr::LOCALHOST,
+        ip if ip.is_unspecified() => Ipv4Addr::UNSPECIFIED,
+        ip if ip.is_loopback() => Ipv4Addr::LOCALHOST,
         _ => return Err(numbered(EAFNOSUPPORT, ErrorKind::Unsupported)),
     };
     Ok(SocketAddrV4::new(ip, address.port()))

@@ -1,6 +1,6 @@
 //! The operations that read or change names.
 
-use super::errors::{follows_linux, io_error, os_error, unsupported};
+use super::errors::{io_error, os_error, unsupported};
 use super::names::{self, at_path, check_path, is_directory, name_of, on_disk};
 use super::{FileType, Metadata, Permissions};
 use crate::machine::BootMachine;
@@ -102,7 +102,7 @@ impl DirBuilderExt for DirBuilder {
 
 fn unlink(disk: &BlockingDisk, name: &str) -> io::Result<()> {
     let remove = || disk.remove(name).map_err(io_error);
-    lock(&BootMachine::current().open_files).unlink(disk, name, follows_linux(), remove)
+    lock(&BootMachine::current().open_files).unlink(disk, name, remove)
 }
 
 /// Removes a file. Fails if there is none.
@@ -161,7 +161,7 @@ pub fn rename<P: AsRef<Path>, Q: AsRef<Path>>(from: P, to: Q) -> io::Result<()> 
             let machine = BootMachine::current();
             let open = &mut *lock(&machine.open_files);
             let rename = || disk.rename(&old, &new).map_err(io_error);
-            open.unlink(disk, &new, follows_linux(), rename)?;
+            open.unlink(disk, &new, rename)?;
             open.rename(&old, &new);
         }
         Ok(())
@@ -170,10 +170,6 @@ pub fn rename<P: AsRef<Path>, Q: AsRef<Path>>(from: P, to: Q) -> io::Result<()> 
 
 /// `new` has no `/` at its end.
 fn check_new_directory(disk: &BlockingDisk, old: &str, new: &str) -> io::Result<()> {
-    if !follows_linux() {
-        let name = old.trim_end_matches('/');
-        return Err(unsupported(&format!("cannot rename the directory `{name}`")));
-    }
     match names::find(disk, new)? {
         Some(same) if same == old => Ok(()),
         _ if new.starts_with(old) => Err(os_error(ErrorKind::InvalidInput)),

@@ -1,5 +1,4 @@
-//! The errors of Linux. A plan without `file_system` keeps the texts of release 0.1.3, because they
-//! are part of its digest.
+//! The errors of files, as Linux reports them.
 
 use crate::machine::{BootMachine, MACHINE};
 use labrpc::DiskError;
@@ -11,14 +10,9 @@ const EIO: i32 = 5;
 pub(super) const EBADF: i32 = 9;
 pub(super) const EINVAL: i32 = 22;
 
-pub(super) fn follows_linux() -> bool {
-    MACHINE.try_with(|machine| machine.env.disk().has_directories()).unwrap_or(false)
-}
-
-/// The error with this number. Other hosts would misread the number, so they get the fallback too.
+/// The error with this number. Other hosts would misread the number, so they get the fallback.
 pub(super) fn numbered(errno: i32, fallback: io::Error) -> io::Error {
-    let has_numbers = cfg!(target_os = "linux") && follows_linux();
-    if has_numbers { io::Error::from_raw_os_error(errno) } else { fallback }
+    if cfg!(target_os = "linux") { io::Error::from_raw_os_error(errno) } else { fallback }
 }
 
 /// Linux's error of the same kind.

@@ -1,6 +1,6 @@
 //! Open files. Reads and writes take no time, as with a page cache.
 
-use super::errors::{EBADF, EINVAL, follows_linux, io_error, numbered, os_error, unsupported};
+use super::errors::{EBADF, EINVAL, io_error, numbered, os_error, unsupported};
 use super::names::{self, check_path, is_directory, name_of, on_disk};
 use super::{Metadata, OpenOptions, Permissions, TryLockError};
 use crate::machine::BootMachine;
@@ -28,10 +28,8 @@ pub fn read<P: AsRef<Path>>(path: P) -> io::Result<Vec<u8>> {
 
 /// Like [`read`]. Also fails if the content is not UTF-8.
 pub fn read_to_string<P: AsRef<Path>>(path: P) -> io::Result<String> {
-    String::from_utf8(read(path)?).map_err(|why| match follows_linux() {
-        true => io::Error::new(ErrorKind::InvalidData, "stream did not contain valid UTF-8"),
-        false => io::Error::new(ErrorKind::InvalidData, why),
-    })
+    String::from_utf8(read(path)?)
+        .map_err(|_| io::Error::new(ErrorKind::InvalidData, "stream did not contain valid UTF-8"))
 }
 
 /// Creates or empties a file, and writes to it without a sync. Fails as [`File::create`] does.
@@ -90,9 +88,6 @@ impl File {
         let env = &self.0.machine.env;
         match self.name_to_sync()? {
             None => Ok(()),
-            Some(name) if is_directory(&name) && !env.disk().has_directories() => {
-                env.blocking_disk().sync_dir().map_err(io_error)
-            }
             Some(name) => env.blocking_disk().sync(&name).map_err(io_error),
         }
     }
@@ -106,14 +101,8 @@ impl File {
     pub(crate) async fn wait_for_sync(&self) -> io::Result<()> {
         let disk = self.0.machine.env.disk();
         while let Some(name) = self.name_to_sync()? {
-            let sync = async {
-                if is_directory(&name) {
-                    disk.sync_dir_at(&name).await
-                } else {
-                    disk.sync(&name).await
-                }
-            };
-            let result = self.0.machine.run(async { sync.await.map_err(io_error) }).await;
+            let result =
+                self.0.machine.run(async { disk.sync(&name).await.map_err(io_error) }).await;
             // The disk syncs by name, and another task may have renamed the file meanwhile.
             if self.name_to_sync()? == Some(name) {
                 return result;
@@ -214,7 +203,7 @@ impl File {
         let size = file.size().map_err(io_error)?;
         let mut at = if self.0.options.append { size } else { offset };
         limited(at.saturating_add(bytes.len() as u64))?;
-        let free = self.0.machine.env.blocking_disk().free_bytes().filter(|_| follows_linux());
+        let free = self.0.machine.env.blocking_disk().free_bytes();
         let space = free.unwrap_or(u64::MAX).saturating_add(size.saturating_sub(at));
         let (fitting, rest) = bytes.split_at(space.min(bytes.len() as u64) as usize);
         for part in [fitting, rest].into_iter().filter(|it| !it.is_empty()) {

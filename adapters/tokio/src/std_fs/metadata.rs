@@ -1,7 +1,7 @@
 //! What the disk knows about a file or a directory.
 
 use super::Permissions;
-use super::errors::{follows_linux, io_error, unsupported};
+use super::errors::{io_error, unsupported};
 use super::names::is_directory;
 use labrpc::BlockingDisk;
 use std::io;
@@ -51,8 +51,7 @@ impl Metadata {
                 .map(Metadata::of_file)
                 .map_err(io_error);
         }
-        let len = if follows_linux() { BLOCK_BYTES } else { 0 };
-        Ok(Metadata { len, kind: FileType { is_dir: true } })
+        Ok(Metadata { len: BLOCK_BYTES, kind: FileType { is_dir: true } })
     }
 
     pub(super) fn of_file(len: u64) -> Metadata {

@@ -3,7 +3,7 @@
 //! As for a guest of WASI, the name of a file is its path without the first `/`. A directory is an
 //! empty file whose name ends with `/`, and the root has the empty name.
 
-use super::errors::{follows_linux, io_error, os_error};
+use super::errors::{io_error, os_error};
 use crate::machine::BootMachine;
 use labrpc::{BlockingDisk, DiskError};
 use std::io::{self, ErrorKind};
@@ -35,11 +35,11 @@ pub(super) fn name_of(path: impl AsRef<Path>) -> io::Result<String> {
             _ => {}
         }
     }
-    if parts.iter().any(|it| it.contains('\0')) && follows_linux() {
+    if parts.iter().any(|it| it.contains('\0')) {
         let why = "file name contained an unexpected NUL byte";
         return Err(io::Error::new(ErrorKind::InvalidInput, why));
     }
-    if parts.iter().any(|it| it.len() > NAME_MAX) && follows_linux() {
+    if parts.iter().any(|it| it.len() > NAME_MAX) {
         return Err(os_error(ErrorKind::InvalidFilename));
     }
     Ok(parts.join("/"))
@@ -47,9 +47,6 @@ pub(super) fn name_of(path: impl AsRef<Path>) -> io::Result<String> {
 
 /// Checks that the path is not empty, and that each `/` in it follows a directory.
 pub(super) fn check_path(disk: &BlockingDisk, path: impl AsRef<Path>) -> io::Result<()> {
-    if !follows_linux() {
-        return Ok(());
-    }
     let path = path.as_ref().to_string_lossy();
     if path.is_empty() {
         return Err(os_error(ErrorKind::NotFound));

@@ -10,7 +10,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use tokio::io::AsyncWriteExt;
 
 #[test]
-fn a_write_to_a_full_disk_stores_what_fits_unless_the_plan_has_no_file_system() {
+fn a_write_to_a_full_disk_stores_what_fits() {
     let script = |_| async {
         fs::write("log", "abcd").await?;
         let mut log = fs::OpenOptions::new().write(true).open("log").await?;
@@ -19,11 +19,6 @@ fn a_write_to_a_full_disk_stores_what_fits_unless_the_plan_has_no_file_system() 
     };
     let small = |plan: &mut Plan| plan.disk.capacity = Some(6);
     assert_eq!(run_servers(1, &[], small, 0, script), "StorageFull 012345");
-    let released = |plan: &mut Plan| {
-        small(plan);
-        plan.unset("file_system");
-    };
-    assert_eq!(run_servers(1, &[], released, 0, script), "StorageFull abcd");
 }
 
 #[test]

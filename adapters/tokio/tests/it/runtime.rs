@@ -18,9 +18,7 @@ fn timers_follow_the_clock_of_the_node() {
     };
     let fast = Action::ClockRate { who: Selector::All, ppm: 2_000_000 };
     assert_eq!(run(script), "[400, 400]");
-    assert_eq!(run_with(0, &[(1, fast.clone())], script), "[400, 400]");
-    let released = |plan: &mut Plan| plan.unset("linux_tcp");
-    assert_eq!(run_servers(1, &[(1, fast)], released, 0, move |_| script()), "[400, 200]");
+    assert_eq!(run_with(0, &[(1, fast)], script), "[400, 400]");
 }
 
 #[test]

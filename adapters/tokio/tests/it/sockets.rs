@@ -38,21 +38,6 @@ fn a_bad_address_has_its_kind_of_error() {
 }
 
 #[test]
-fn a_released_plan_keeps_its_error_texts() {
-    let released = |plan: &mut Plan| {
-        plan.unset("linux_tcp");
-        plan.unset("file_system");
-    };
-    let said = run_servers(1, &[], released, 0, |_| async {
-        let refused = TcpStream::connect("s1:7").await.map(drop).unwrap_err();
-        let unknown = TcpStream::connect("s2:7").await.map(drop).unwrap_err();
-        let missing = sim_tokio::fs::read("log").await.unwrap_err();
-        Ok(format!("{refused}, {missing}, {unknown}"))
-    });
-    assert_has(&said, "connection refused, no file `log`, cannot resolve `s2:7`");
-}
-
-#[test]
 fn a_name_can_change_its_address_and_fail_to_resolve() {
     let faults = [
         (50, Action::Crash { who: Selector::s(2), power: false }),

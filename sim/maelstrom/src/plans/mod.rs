@@ -49,26 +49,6 @@ pub struct RunRules {
     /// Counts of successes are judged only for the load and the faults that were drawn. With fewer
     /// operations, or a partition that never heals, a correct program would miss them too.
     pub fingerprint: u64,
-    #[serde(default, skip_serializing_if = "LoadVersion::is_first")]
-    pub load: LoadVersion,
-}
-
-/// How clients execute the operations of a plan. A plan keeps its version, and so its run.
-#[derive(Clone, Copy, PartialEq, Default, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum LoadVersion {
-    /// That of release 0.1.2: each client has its own operations, and no value occurs twice.
-    #[default]
-    OwnTurns,
-    /// As in Maelstrom, a free client takes over the operations of a busy one, and each key counts
-    /// its values from 1.
-    SharedTurns,
-}
-
-impl LoadVersion {
-    fn is_first(&self) -> bool {
-        *self == LoadVersion::OwnTurns
-    }
 }
 
 /// An operation of the load.

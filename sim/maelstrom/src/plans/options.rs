@@ -1,6 +1,6 @@
 //! The options that determine the plans, mostly with Maelstrom's names.
 
-use crate::plans::{LoadVersion, NemesisKind, RunRules};
+use crate::plans::{NemesisKind, RunRules};
 use crate::topology::BroadcastTopology;
 use crate::wire::FirstNode;
 use crate::workload::Workload;
@@ -160,7 +160,6 @@ impl RunShape {
             availability_ppm: 0,
             min_successes: 0,
             fingerprint: 0,
-            load: LoadVersion::SharedTurns,
         })
     }
 

@@ -8,7 +8,7 @@ use crate::host::StreamNetwork;
 use crate::network::FaultChances;
 use crate::timers::LONGEST_BACKOFF;
 use bytes::Bytes;
-use labrpc::settings::{ADDRESS_CHANGES, CONNECTION_RESETS, LINUX_TCP, NAME_FAILURES};
+use labrpc::settings::{ADDRESS_CHANGES, CONNECTION_RESETS, NAME_FAILURES};
 use labrpc::sim::{Observed, View};
 use labrpc::{NodeId, Time, lock};
 use sim_model::checks::CheckInfo;
@@ -37,7 +37,6 @@ pub struct ServerLoad {
     pub(super) checks: LoadChecks,
     pub(super) referee: Arc<dyn Referee>,
     pub(super) state: Mutex<LoadState>,
-    follows_linux: bool,
     plan: Arc<Plan>,
     loners: Loners,
 }
@@ -77,10 +76,6 @@ impl ServerLoad {
         if setting(ADDRESS_CHANGES.name) == 1 {
             network.change_addresses();
         }
-        let follows_linux = setting(LINUX_TCP.name) == 1 || chances.reset > 0;
-        if follows_linux {
-            network.follow_linux();
-        }
         let start = Time::ZERO + workload.start.0;
         referee.add_checker(Box::new(NetworkWatcher {
             servers: workload.nodes,
@@ -89,16 +84,7 @@ impl ServerLoad {
             network: network.clone(),
             loners: Arc::clone(&loners),
         }));
-        Arc::new(ServerLoad {
-            network,
-            workload,
-            checks,
-            referee,
-            state,
-            follows_linux,
-            plan,
-            loners,
-        })
+        Arc::new(ServerLoad { network, workload, checks, referee, state, plan, loners })
     }
 
     /// Says whether clients should use this server.
@@ -128,7 +114,7 @@ impl ServerLoad {
     pub(super) fn time_to_recover(&self) -> Duration {
         // After a long outage, TCP itself may wait for a long time before it tries again.
         let is_late = self.referee.now() > Time::ZERO + self.workload.start.0 + RECOVERY / 2;
-        if self.follows_linux && is_late { RECOVERY + LONGEST_BACKOFF } else { RECOVERY }
+        if is_late { RECOVERY + LONGEST_BACKOFF } else { RECOVERY }
     }
 
     /// Whether an operation that began at this time should have returned by now.

@@ -47,7 +47,7 @@ impl LinuxApi {
         let mut source = "package syscall\n\nimport \"unsafe\"\n\n".to_owned();
         let all = [&errors, &numbers].into_iter().chain(files.iter().map(|(_, text)| text));
         source += &constants(&String::from_iter(all.map(String::as_str)), present);
-        source += &error_texts(&errors);
+        source += &error_texts(&errors)?;
         source += &call_names(&numbers);
         let known = BTreeSet::from_iter(declarations(present).into_iter().map(name_of));
         let mut functions = BTreeSet::new();
@@ -171,7 +171,7 @@ fn call_names(numbers: &str) -> String {
 }
 
 /// Generates the function `linuxErrorText` from Go's error numbers and texts for Linux.
-fn error_texts(source: &str) -> String {
+fn error_texts(source: &str) -> std::io::Result<String> {
     let case = |line: &str| -> Option<String> {
         let (name, number) = line.split_once("= Errno(0x")?;
         let number = u32::from_str_radix(number.strip_suffix(')')?, 16).ok()?;
@@ -181,8 +181,8 @@ fn error_texts(source: &str) -> String {
         Some(format!("case e == {}: return \"{text}\"\n", name.trim()))
     };
     let cases = String::from_iter(source.lines().filter_map(case));
-    format!(
-        "func linuxErrorText(e Errno) string {{\n\
-         switch {{\ncase !ShardlabFollowsLinux:\n{cases}}}\nreturn \"\"\n}}\n"
-    )
+    if cases.is_empty() {
+        return Err(std::io::Error::other(format!("`{ERRORS}` lacks the texts of errors")));
+    }
+    Ok(format!("func linuxErrorText(e Errno) string {{\nswitch {{\n{cases}}}\nreturn \"\"\n}}\n"))
 }

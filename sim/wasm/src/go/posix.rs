@@ -1,7 +1,7 @@
 //! Changes of Go's own library, with which a program finds what it would find on Linux.
 //!
 //! The files in `posix` take the place of some functions. The originals get other names, by
-//! anchors, so no copy of a version of Go is kept here.
+//! anchors, so no copy of a version of Go is kept here. A missing anchor is an error.
 
 use super::linux_api::{LinuxApi, with_reports};
 use super::runtime::{Patch, apply};
@@ -25,6 +25,7 @@ const OPTIONS_SUCCEED: Patch =
     ("return syscall.ENOPROTOOPT", "_ = syscall.ENOPROTOOPT; return nil");
 const OWN_KEEP_ALIVE: Patch = ("func setKeepAlive", "func wasiSetKeepAlive");
 
+/// A file of `syscall` without patches is listed because `LinuxApi` must see what it declares.
 const PATCHES: &[(&str, &[Patch])] = &[
     // Go's own loop that waits for signals would never let the program rest.
     (
@@ -51,20 +52,18 @@ const PATCHES: &[(&str, &[Patch])] = &[
             ("func RawSyscall(", "func _("),
             ("func RawSyscall6(", "func _("),
             ("func Sysctl(", "func wasiSysctl("),
+            (
+                "func (e Errno) Error() string {",
+                "func (e Errno) Error() string { if s := linuxErrorText(e); s != \"\" { return s }",
+            ),
+            ("return e == ENOSYS", "return e == ENOSYS || e == ENOTSUP"),
+            // Go's number for WASI is that of `RLIMIT_CPU` on Linux.
+            ("RLIMIT_NOFILE = iota", "RLIMIT_NOFILE = 7"),
+            // Signal 0 only asks whether a process exists.
+            ("ProcExit(128 +", "if signum == 0 { return nil }; ProcExit(128 +"),
         ],
     ),
-    // Plans from release 0.1.3 have these error texts. All others get `linuxErrorText`.
-    (
-        "syscall/tables_wasip1.go",
-        &[
-            ("\"Connection ", "\"connection "),
-            ("\"Broken ", "\"broken "),
-            ("\"Address ", "\"address "),
-            ("\"No ", "\"no "),
-            ("\"File ", "\"file "),
-            ("\"Network ", "\"network "),
-        ],
-    ),
+    ("syscall/tables_wasip1.go", &[]),
     (
         "syscall/fs_wasip1.go",
         &[
@@ -73,6 +72,9 @@ const PATCHES: &[(&str, &[Patch])] = &[
             ("func Mkdir(", "func wasiMkdir("),
             ("func Chmod(", "func _("),
             ("func Fchmod(", "func _("),
+            // On Linux, the empty path names no file.
+            ("\"\" {\n\t\treturn EINVAL", "\"\" {\n\t\treturn ENOENT"),
+            ("\"\" {\n\t\treturn -1, EINVAL", "\"\" {\n\t\treturn -1, ENOENT"),
             // The host fills in the start of `Stat_t`, and `completeStatus` the rest.
             ("\tSize     uint64", "\tSize int64"),
             ("\tMode int\n", "\tMode uint32; Atim, Mtim, Ctim Timespec\n"),
@@ -83,7 +85,14 @@ const PATCHES: &[(&str, &[Patch])] = &[
     ("syscall/net_fake.go syscall/net_wasip1.go", &[]),
     ("syscall/net_wasip1.go", &[("func SetsockoptInt(", "func _(")]),
     ("net/net_fake.go", &[("func socket(", "func wasiSocket(")]),
-    ("net/fd_fake.go net/fd_wasip1.go", &[("netFD) accept(", "netFD) wasiAccept(")]),
+    (
+        "net/fd_fake.go net/fd_wasip1.go",
+        &[
+            ("netFD) accept(", "netFD) wasiAccept("),
+            ("\"fd_read\"", "\"read\""),
+            ("\"fd_write\"", "\"write\""),
+        ],
+    ),
     ("net/lookup_unix.go", &[(") lookupIP(", ") wasiLookupIP("), (") lookupHost(", ") _(")]),
     (
         "net/interface_stub.go",
@@ -94,7 +103,7 @@ const PATCHES: &[(&str, &[Patch])] = &[
         &[OPTIONS_SUCCEED, OWN_KEEP_ALIVE, ("func setLinger(", "func wasiSetLinger(")],
     ),
     ("net/tcpsockopt_stub.go", &[OPTIONS_SUCCEED, OWN_KEEP_ALIVE]),
-    ("os/file_open_wasip1.go", &[]),
+    ("os/file_open_wasip1.go", &[("syscall.EINVAL", "syscall.ENOENT")]),
     (
         "os/stat_wasip1.go",
         &[("\tfs.modTime =", "\tdefer shardlabSetPermissions(fs); fs.modTime =")],
@@ -124,28 +133,10 @@ const DIRENT_PATCHES: &[(&str, &[Patch])] = &[
     ("os/dirent_wasip1.go", &[WASI_DIRENT]),
 ];
 
-/// These apply to any of the files above that has the anchor, which not every version of Go does.
-const OPTIONAL_PATCHES: &[Patch] = &[
-    (
-        "func (e Errno) Error() string {",
-        "func (e Errno) Error() string { if s := linuxErrorText(e); s != \"\" { return s }",
-    ),
-    ("return e == ENOSYS", "return e == ENOSYS || e == ENOTSUP && ShardlabFollowsLinux"),
-    ("(readSyscallName,", "(callName(readSyscallName),"),
-    ("(writeSyscallName,", "(callName(writeSyscallName),"),
-    ("\"\" {\n\t\treturn EINVAL", "\"\" {\n\t\treturn ShardlabEmptyPath()"),
-    ("\"\" {\n\t\treturn -1, EINVAL", "\"\" {\n\t\treturn -1, ShardlabEmptyPath()"),
-    ("poll.SysFile{}, syscall.EINVAL", "poll.SysFile{}, syscall.ShardlabEmptyPath()"),
-    // Go refuses a Unix socket whose name has no directory.
-    (
-        "\t\t\tif i <= 0 {",
-        "\t\t\tif i <= 0 && syscall.ShardlabFollowsLinux { return nil } else if i <= 0 {",
-    ),
-    // Go's number for WASI is that of `RLIMIT_CPU` on Linux.
-    ("RLIMIT_NOFILE = iota", "RLIMIT_NOFILE = 7"),
-    // Signal 0 only asks whether a process exists.
-    ("ProcExit(128 +", "if signum == 0 { return nil }; ProcExit(128 +"),
-];
+/// Go 1.22 added this file, and began to refuse a Unix socket whose name has no directory.
+const SINCE_1_22: &str = "src/net/fd_fake.go";
+const SOCKET_NAMES: (&str, &[Patch]) =
+    ("net/net_fake.go", &[("if i <= 0 {", "if i <= 0 { return nil;")]);
 
 /// Go's library as a program for Linux needs it.
 pub(super) struct PatchedLibrary {
@@ -162,11 +153,9 @@ pub(super) struct PatchedLibrary {
 pub(super) fn patched(root: &Path, keeps_wasi_dirent: bool) -> Result<PatchedLibrary, String> {
     let directory = root.join("src/syscall");
     let dirent_patches = if keeps_wasi_dirent { &[] } else { DIRENT_PATCHES };
-    let mut files = apply(root, PATCHES.iter().chain(dirent_patches).copied())?;
+    let socket_names = root.join(SINCE_1_22).exists().then_some(SOCKET_NAMES);
+    let mut files = apply(root, PATCHES.iter().chain(dirent_patches).copied().chain(socket_names))?;
     for (path, text) in &mut files {
-        for (anchor, replacement) in OPTIONAL_PATCHES {
-            *text = text.replace(anchor, replacement);
-        }
         if path.starts_with(&directory) {
             *text = with_reports(text);
         }
@@ -181,4 +170,13 @@ pub(super) fn patched(root: &Path, keeps_wasi_dirent: bool) -> Result<PatchedLib
     let api = api.map_err(|why| format!("cannot read its `syscall`: {why}"))?;
     files.insert(directory.join("shardlab_generated.go"), api.source);
     Ok(PatchedLibrary { files, added_functions: api.functions })
+}
+
+#[test]
+fn a_missing_anchor_is_named() {
+    let root = tempfile::tempdir().unwrap();
+    std::fs::create_dir_all(root.path().join("src/os/signal")).unwrap();
+    std::fs::write(root.path().join("src/os/signal/signal_unix.go"), "package signal").unwrap();
+    let why = patched(root.path(), false).err().unwrap();
+    assert_eq!(why, "its `os/signal/signal_unix.go` lacks `watchSignalLoop = loop`");
 }

@@ -42,7 +42,7 @@ pub enum FileLock {
 
 pub struct GuestFiles {
     pub disk: Disk,
-    /// For what takes no time: reads, and the steps of renaming a directory.
+    /// For what takes no time: reads, and renaming a directory.
     pub instant: BlockingDisk,
     pub open: BTreeMap<u32, OpenEntry>,
     pub(super) mappings: Vec<FileMapping>,
@@ -69,15 +69,13 @@ pub fn file_type(name: &str) -> u64 {
 
 impl GuestFiles {
     pub fn new(env: &Env, capacity: u64, machine: Option<&GuestMachine>) -> GuestFiles {
-        // In a plan from release 0.1.3, a restart forgets which inodes were renamed.
-        let lasting = machine.filter(|_| env.disk().has_directories());
         GuestFiles {
             disk: env.disk(),
             instant: env.blocking_disk(),
             open: BTreeMap::from([(ROOT, OpenEntry::default())]),
             mappings: Vec::new(),
             unmapped_change: None,
-            metadata: lasting.map(|it| it.metadata.clone()).unwrap_or_default(),
+            metadata: machine.map(|it| it.metadata.clone()).unwrap_or_default(),
             unstamped: Vec::new(),
             sharer: machine.and_then(|it| it.sharing.as_ref()).map(|it| it.join(env)),
             has_typical_disk: machine.is_some_and(|it| it.has_typical_disk),
@@ -163,7 +161,7 @@ impl GuestFiles {
     /// write goes ahead, so that its failure appears in the trace.
     fn fitting_len(&mut self, size: u64, at: u64, len: usize) -> WasiResult<usize> {
         let growth = at.saturating_add(len as u64).saturating_sub(size);
-        if growth == 0 || !self.disk.has_directories() {
+        if growth == 0 {
             return Ok(len);
         }
         self.recount_room(growth)?;
@@ -185,7 +183,7 @@ impl GuestFiles {
         for (page, nth) in pages.chunks(PAGE as usize).zip(0..) {
             let offset = start + nth * PAGE;
             let outcome = self.disk.write_at(name, offset, page.to_vec()).await;
-            if outcome.is_err() && offset > at && self.disk.has_directories() {
+            if outcome.is_err() && offset > at {
                 return Ok((offset - at) as usize);
             }
             outcome?;
@@ -234,10 +232,9 @@ impl GuestFiles {
         self.instant.list()?.iter().map(|it| self.size(it)).sum()
     }
 
-    /// The total and the free bytes of the file system. A flat disk does not report them.
+    /// The total and the free bytes of the file system. A disk without one does not report them.
     pub(super) fn space(&self) -> WasiResult<[u64; 2]> {
-        let on_disk = self.instant.free_bytes().filter(|_| self.disk.has_directories());
-        let on_disk = on_disk.ok_or(Errno::NotImplemented)?;
+        let on_disk = self.instant.free_bytes().ok_or(Errno::NotImplemented)?;
         Ok([self.capacity, on_disk.min(self.capacity.saturating_sub(self.used_bytes()?))])
     }
 
@@ -250,18 +247,7 @@ impl GuestFiles {
         name: WasiResult<String>,
     ) -> impl Future<Output = WasiResult> + use<> {
         let disk = self.disk.clone();
-        // A flat disk has no journal, so it imitates one by syncing all names with each file.
-        let syncs_names = self.has_typical_disk && !disk.has_directories();
-        let names = syncs_names.then(|| self.instant.clone());
-        async move {
-            match name? {
-                name if is_directory(&name) => Ok(disk.sync_dir_at(&name).await?),
-                name => {
-                    disk.sync(&name).await?;
-                    Ok(names.map_or(Ok(()), |it| it.sync_dir())?)
-                }
-            }
-        }
+        async move { Ok(disk.sync(&name?).await?) }
     }
 
     /// As `flock` without waiting: mode 1 is shared, 2 is exclusive, and 8 unlocks.

@@ -135,7 +135,7 @@ fn process(linker: &mut Linker<GuestHost>) -> Result<()> {
     // Most calls are of this function, so it does without a future.
     let read_clock = |mut caller: Caller<'_, GuestHost>, clock: u32, _: u64, out: u32| {
         let (mut memory, host) = parts(&mut caller);
-        let outcome = match clock >= FIRST_CPU_CLOCK && host.follows_linux() {
+        let outcome = match clock >= FIRST_CPU_CLOCK {
             true => Err(host.refuse("CPU clocks")),
             false => memory.put_words(out, [host.clock.read(clock)]),
         };
@@ -288,9 +288,6 @@ fn paths(linker: &mut Linker<GuestHost>) -> Result<()> {
         path_filestat_set_times(
             base: u32, _links: u32, at: u32, len: u32, accessed: u64, modified: u64, which: u32
         ) {
-            if !host.files.disk.has_directories() {
-                return Err(host.refuse("file times").into());
-            }
             let name = host.files.find(&host.files.resolve(base, memory.slice(at, len)?)?)?;
             // Each time has two bits. The first selects the argument, and the second the clock.
             let now = host.clock.wall_time();

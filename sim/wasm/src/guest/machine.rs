@@ -22,8 +22,7 @@ pub struct GuestMachine {
     pub hosts: Vec<(String, NodeId)>,
     /// The paths and contents of files that exist at each start. A directory ends with `/`.
     pub files: Vec<(String, String)>,
-    /// Whether each page of a write reaches the disk by itself. In a plan without the setting
-    /// `file_system`, a sync of a file then also makes all names durable.
+    /// Whether each page of a write reaches the disk by itself.
     pub has_typical_disk: bool,
     /// The last reading of its wall clock in any boot. A restart does not set that clock back.
     pub last_wall_time: Arc<AtomicU64>,
@@ -69,16 +68,9 @@ impl GuestHost {
         self.machine.as_ref().ok_or(Errno::NotImplemented)
     }
 
-    /// False for a plan from release 0.1.3, whose calls must keep their results.
-    pub(super) fn follows_linux(&self) -> bool {
-        self.files.disk.has_directories()
-            || self.machine.as_ref().is_some_and(|it| it.streams.follows_linux())
-    }
-
     /// Says in the trace that something is not simulated, once for each start of the program.
     pub(super) fn refuse(&mut self, what: &str) -> Errno {
-        let is_reported = self.follows_linux() && self.unsupported.len() < MAX_REFUSALS;
-        if is_reported && self.unsupported.insert(what.into()) {
+        if self.unsupported.len() < MAX_REFUSALS && self.unsupported.insert(what.into()) {
             labrpc::sim::print(format_args!("shardlab does not simulate {what}\n"));
         }
         Errno::NotImplemented
@@ -142,9 +134,6 @@ fn address_word(address: SocketAddrV4) -> u64 {
 
 pub(super) fn define_process(linker: &mut Linker<GuestHost>) -> Result<()> {
     linker.func_wrap(OWN, "process_id", |it: Caller<'_, GuestHost>| it.data().process_id())?;
-    linker.func_wrap(OWN, "follows_linux", |it: Caller<'_, GuestHost>| {
-        u32::from(it.data().follows_linux())
-    })?;
     linker.func_wrap(OWN, "is_spinning", |mut it: Caller<'_, GuestHost>, site: u32| {
         u32::from(it.data_mut().is_spinning(site))
     })?;
@@ -183,7 +172,7 @@ pub(super) fn define_sockets(linker: &mut Linker<GuestHost>) -> Result<()> {
         }
         connect(socket: u32, own_ip: u32, own_port: u32, ip: u32, port: u32) {
             let network = host.machine()?.streams.clone();
-            let own = if host.follows_linux() { address(own_ip, own_port) } else { address(0, 0) };
+            let own = address(own_ip, own_port);
             host.sockets.start(socket, &network, own, Some(address(ip, port)))
         }
         addresses(socket: u32, out: u32) {
@@ -202,7 +191,7 @@ pub(super) fn define_sockets(linker: &mut Linker<GuestHost>) -> Result<()> {
             if outcome == Err(Errno::NoSuchOption) {
                 host.refuse(&format!("socket option {name} at level {level}"));
             }
-            if host.follows_linux() { outcome } else { Ok(()) }
+            outcome
         }
         outcome(pending: u32) { host.sockets.outcome(pending).await }
     }

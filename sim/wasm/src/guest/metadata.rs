@@ -51,14 +51,12 @@ impl FileMetadata {
 }
 
 impl GuestFiles {
-    /// The structure `filestat`. Plans from release 0.1.3 have a flat disk, whose times are 0.
+    /// The structure `filestat`.
     pub(super) fn status(&self, name: &str) -> WasiResult<[u64; 8]> {
         let number = self.metadata.number(name);
         let Inode { accessed, modified, is_socket, .. } = self.metadata.get(number);
-        let [accessed, modified] = match self.disk.has_directories() {
-            true => [accessed, modified].map(|it| it.unwrap_or(EPOCH.as_nanos() as u64)),
-            false => [0; 2],
-        };
+        let [accessed, modified] =
+            [accessed, modified].map(|it| it.unwrap_or(EPOCH.as_nanos() as u64));
         let kind = if is_socket { SOCKET } else { file_type(name) };
         Ok([1, number, kind, 1, self.size(name)?, accessed, modified, modified])
     }

@@ -107,7 +107,7 @@ pub async fn run(
     let last_wall_time = machine.as_ref().map(|it| it.last_wall_time.clone());
     let reader = machine.as_ref().map(|it| it.reader.clone());
     let mut clock = clock::GuestClock::new(&env, &setup, last_wall_time.unwrap_or_default());
-    if machine.as_ref().is_some_and(|it| it.streams.follows_linux()) {
+    if machine.is_some() {
         clock.make_readings_distinct();
     }
     let host = GuestHost {

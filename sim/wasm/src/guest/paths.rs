@@ -63,10 +63,9 @@ impl GuestFiles {
         };
         let wants_to_write = rights & MAY_WRITE != 0 && how & ONLY_DIRECTORY == 0;
         match is_directory(&name) {
-            true if wants_to_write && self.disk.has_directories() => {
+            true if wants_to_write || how & (CREATE | TRUNCATE) != 0 => {
                 return Err(Errno::IsDirectory);
             }
-            true if how & (CREATE | TRUNCATE) != 0 => return Err(Errno::IsDirectory),
             false if how & ONLY_DIRECTORY != 0 => return Err(Errno::NotDirectory),
             false if how & TRUNCATE != 0 && self.size(&name)? > 0 => {
                 self.truncate(&name, 0).await?;
@@ -93,8 +92,8 @@ impl GuestFiles {
         }
         let directories = path.match_indices('/').map(|(end, _)| &path[..=end]);
         for directory in directories.filter(|it| !BUILT_IN.contains(it)) {
-            // Replacing a real directory would lose the files in it.
-            if !self.disk.has_directories() || self.instant.open(directory).is_err() {
+            // Replacing a directory would lose the files in it.
+            if self.instant.open(directory).is_err() {
                 self.instant.create(directory)?;
             }
         }
@@ -163,10 +162,8 @@ impl GuestFiles {
         let name = (0..).map(|nth| format!("{ORPHAN}{owner}{nth}")).find(|it| !self.is_open(it));
         let name = name.expect("few files are open");
         let file = self.instant.create(&name)?;
-        if self.disk.has_directories() {
-            // Removing a file must work on a full disk, where only a truncation can grow one.
-            file.truncate(content.len() as u64)?;
-        }
+        // Removing a file must work on a full disk, where only a truncation can grow one.
+        file.truncate(content.len() as u64)?;
         file.write_at(0, content)?;
         Ok(name)
     }
@@ -207,19 +204,11 @@ impl GuestFiles {
             return Ok(());
         }
         let tree = self.tree(&old)?;
-        if self.disk.has_directories() {
-            self.instant.rename(&old, &format!("{to}/"))?;
-            for name in tree {
-                self.follow_rename(&name, &format!("{to}{}", &name[from.len()..]));
-            }
-            return Ok(());
-        }
+        self.instant.rename(&old, &format!("{to}/"))?;
         for name in tree {
-            let new = [&to, &name[from.len()..]].concat();
-            self.instant.rename(&name, &new).map(|()| self.redirect(&name, &new))?;
+            self.follow_rename(&name, &format!("{to}{}", &name[from.len()..]));
         }
-        // A power failure must not undo only some of these steps.
-        Ok(self.instant.sync_dir()?)
+        Ok(())
     }
 
     /// A directory, and everything below it.

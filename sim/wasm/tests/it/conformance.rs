@@ -1,6 +1,6 @@
 //! Runs the same Go probes on Linux and in the simulator. The manual must list each difference.
 
-use crate::host::{SOURCE, probe_with};
+use crate::host::{SOURCE, probe};
 use std::collections::BTreeSet;
 use std::process::Command;
 
@@ -25,7 +25,7 @@ fn run_on_linux() -> String {
 
 #[test]
 fn go_differs_from_linux_only_where_the_manual_says_so() {
-    let Some(simulated) = probe_with(vec![("file_system", 1)], MODE, 0, vec![]) else { return };
+    let Some(simulated) = probe(MODE, 0, vec![]) else { return };
     let native = run_on_linux();
     assert_eq!(simulated.len(), native.lines().count(), "{simulated:#?}");
     let mut differing = BTreeSet::new();

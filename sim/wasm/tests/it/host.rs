@@ -1,5 +1,6 @@
 //! What a Go program sees of the host, and how it ends.
 
+use labrpc::settings::FileSystem;
 use labrpc::sim::{
     DiskConditions, EventTime, Observed, Observer, Setup, SimCommand, SimDuration, SimHandle, View,
 };
@@ -25,11 +26,11 @@ impl Observer for Unobserved {
 }
 
 /// The messages and the failure of the probe in 10 s. It gets the commands and a line after 5 s.
-fn probe(mode: &str, seed: u64, commands: Vec<SimCommand>) -> Option<Vec<String>> {
+pub(crate) fn probe(mode: &str, seed: u64, commands: Vec<SimCommand>) -> Option<Vec<String>> {
     probe_with(Vec::new(), mode, seed, commands)
 }
 
-pub(crate) fn probe_with(
+fn probe_with(
     settings: Vec<(&'static str, u64)>,
     mode: &str,
     seed: u64,
@@ -59,14 +60,12 @@ pub(crate) fn probe_with(
         Box::pin(async move {
             let failure = if setup.arguments[0].starts_with("server-") {
                 let network = StreamNetwork::default();
-                network.follow_linux();
                 network.set_fault_chances(FaultChances { reset: 0, failed_lookup: 1_000_000 });
                 let machine = GuestMachine {
                     streams: network.attach(&env),
                     hosts: vec![("n2".into(), NodeId(2))],
                     files: vec![("etc/state".into(), "initial".into())],
-                    has_typical_disk: setup.arguments[0] == "server-pages"
-                        || env.disk().has_directories(),
+                    has_typical_disk: true,
                     last_wall_time,
                     earlier_starts: 0,
                     metadata,
@@ -84,6 +83,7 @@ pub(crate) fn probe_with(
     let main = move |sim: SimHandle| async move {
         sim.add_node(NODE, DiskConditions { keep, tear: 0, ..Default::default() }, Arc::new(boot));
         sim.tune(Tuning::new(settings, None));
+        sim.use_file_system(FileSystem::Ext4);
         sim.execute(SimCommand::Boot { node: NODE });
         sim.sleep(Duration::from_secs(5)).await;
         commands.into_iter().for_each(|command| sim.execute(command));
@@ -132,7 +132,7 @@ fn a_step_of_the_wall_clock_leaves_the_monotonic_clock_alone() {
 fn a_full_disk_takes_what_fits_and_honours_reservations() {
     let conditions = DiskConditions { capacity: Some(0), ..Default::default() };
     let fill = SimCommand::Disk { node: NODE, conditions };
-    let settings = vec![("file_system", 1), ("disk_room_left", 10_000)];
+    let settings = vec![("disk_room_left", 10_000)];
     let Some(seen) = probe_with(settings, "server-full", 0, vec![fill]) else { return };
     let lines = [
         "<nil> 1022 MiB",
@@ -148,8 +148,7 @@ fn a_full_disk_takes_what_fits_and_honours_reservations() {
 fn a_write_that_fails_midway_leaves_the_position_and_the_mappings_at_the_end_of_the_file() {
     let conditions = DiskConditions { write_error: 300_000, ..Default::default() };
     let fail = SimCommand::Disk { node: NODE, conditions };
-    let settings = vec![("file_system", 1)];
-    let Some(seen) = probe_with(settings, "server-failing", 0, vec![fail]) else { return };
+    let Some(seen) = probe("server-failing", 0, vec![fail]) else { return };
     assert_eq!(seen, ["write log: input/output error true true true"]);
 }
 
@@ -184,8 +183,7 @@ fn an_exclusive_lock_of_a_file_waits_for_all_others() {
 fn a_mapping_follows_its_file_as_far_as_it_has_memory() {
     let end = "memory-limit: n1 has mapped `/moved`, which outgrows the 16 MiB for that";
     expect("mapping", vec![], &[r#""one\x00tw\x00" <nil>"#, end]);
-    let settings = vec![("file_system", 1)];
-    let Some(seen) = probe_with(settings, "growing-mapping", 0, vec![]) else { return };
+    let Some(seen) = probe("growing-mapping", 0, vec![]) else { return };
     assert_eq!(seen, ["<nil>", &end.replace("moved", "db")]);
 }
 
@@ -285,7 +283,7 @@ fn a_file_that_is_no_command_for_wasi_gets_one_line() {
 fn a_store_to_a_mapping_survives_a_kill_but_needs_msync_for_a_power_failure() {
     for (power, expected) in [(false, "ab- -rw-r-----"), (true, "a-- -rw-r-----")] {
         let faults = vec![SimCommand::Crash { node: NODE, power }, SimCommand::Boot { node: NODE }];
-        let seen = probe_with(vec![("file_system", 1)], "server-stores", 0, faults);
+        let seen = probe("server-stores", 0, faults);
         seen.inspect(|seen| assert_eq!(seen[0], expected));
     }
 }

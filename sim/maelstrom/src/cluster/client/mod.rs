@@ -11,7 +11,7 @@ mod turns;
 
 use crate::checkers::{CLIENT_AVAILABILITY, ENOUGH_OPERATIONS};
 use crate::cluster::NodeCluster;
-use crate::plans::{LoadVersion, TimedOp};
+use crate::plans::TimedOp;
 use crate::wire::{self, NO_SUCH_KEY, VALUE_DIFFERS};
 use crate::workload::{Workload, WorkloadOp};
 use futures::future::BoxFuture;
@@ -101,7 +101,7 @@ impl WorkloadClient {
 
     /// A value that this key has not had. Other keys may have it.
     fn unused_value_of(&self, key: u64) -> u64 {
-        self.next_value(Some(key).filter(|_| self.cluster.rules.load == LoadVersion::SharedTurns))
+        self.next_value(Some(key))
     }
 
     fn next_value(&self, key: Option<u64>) -> u64 {
@@ -128,9 +128,7 @@ impl WorkloadClient {
         let began = (start + at.0).max(self.now());
         self.env.sleep(began.since(self.now())).await;
         // Some clients of `lin-kv` only read, as in Maelstrom.
-        if self.cluster.rules.load == LoadVersion::OwnTurns
-            || self.cluster.workload == Workload::LinKv
-        {
+        if self.cluster.workload == Workload::LinKv {
             return self.count_attempt(&op, began).await;
         }
         let mut elapsed = self.now().since(start).max(at.0);
