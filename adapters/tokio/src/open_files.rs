@@ -2,14 +2,9 @@
 
 use bytes::Bytes;
 use labrpc::BlockingDisk;
+use labrpc::sim::paths::{FileLock, renamed};
 use std::collections::BTreeMap;
 use std::io;
-
-#[derive(Clone, Copy, PartialEq)]
-pub(crate) enum FileLock {
-    Shared,
-    Exclusive,
-}
 
 enum Target {
     Named(String),
@@ -74,9 +69,8 @@ impl OpenFiles {
     /// For a directory, this also renames what is below it.
     pub(crate) fn rename(&mut self, from: &str, to: &str) {
         for entry in self.0.values_mut() {
-            let rest = entry.name().and_then(|it| it.strip_prefix(from));
-            if let Some(rest) = rest.filter(|rest| rest.is_empty() || from.ends_with('/')) {
-                entry.target = Target::Named(format!("{to}{rest}"));
+            if let Some(name) = entry.name().and_then(|it| renamed(it, from, to)) {
+                entry.target = Target::Named(name);
             }
         }
     }
@@ -85,8 +79,8 @@ impl OpenFiles {
     pub(crate) fn set_lock(&mut self, id: u64, wanted: Option<FileLock>) -> bool {
         let name = self.name(id);
         let others = self.0.iter().filter(|it| *it.0 != id && it.1.name() == name.as_deref());
-        let mut pairs = others.filter_map(|(_, other)| other.lock.zip(wanted));
-        let is_free = name.is_none() || pairs.all(|it| it == (FileLock::Shared, FileLock::Shared));
+        let held = others.filter_map(|(_, other)| other.lock);
+        let is_free = name.is_none() || wanted.is_none_or(|lock| lock.is_free(held));
         if let Some(entry) = self.0.get_mut(&id).filter(|_| is_free) {
             entry.lock = wanted;
         }

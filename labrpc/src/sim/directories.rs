@@ -1,24 +1,15 @@
 //! The directories of a simulated disk: which changes a sync makes durable, and which combinations
 //! of changes can survive a power failure.
 //!
-//! Nodes refer to a file by its path, without a leading `/`. A directory is an empty file whose
-//! path ends with `/`. Here, an entry belongs to the inode of its directory instead, so renaming a
-//! directory is one atomic change, and losing a directory loses everything in it.
+//! Nodes refer to a file by its whole [path](super::paths). Here, an entry belongs to the inode of
+//! its directory instead, so renaming a directory is one atomic change, and losing a directory
+//! loses everything in it.
 
 use super::file_names::{FileNames, Name};
 use super::hash_rng::HashRng;
+use super::paths::{is_directory, split};
 use crate::settings::FileSystem;
 use std::collections::{BTreeMap, BTreeSet};
-
-pub(super) fn is_directory(path: &str) -> bool {
-    path.is_empty() || path.ends_with('/')
-}
-
-/// Splits both `a/b` and `a/b/` into `a/` and `b`.
-fn split(path: &str) -> (&str, &str) {
-    let path = path.strip_suffix('/').unwrap_or(path);
-    path.split_at(path.rfind('/').map_or(0, |at| at + 1))
-}
 
 /// A name within a directory.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -16,10 +16,11 @@ mod view;
 
 pub use view::DiskView;
 
-use super::directories::{Directories, is_directory};
+use super::directories::Directories;
 use super::file_content::FileContent;
 use super::file_names::{FileNames, Name, NameChange};
 use super::hash_rng::HashRng;
+use super::paths::is_directory;
 use crate::disk_op::DiskError;
 use crate::settings::FileSystem;
 use bytes::Bytes;

@@ -1,11 +1,11 @@
 //! Operations of a simulated disk: their latency, their failures and the tasks that wait for them.
 
 use super::conditions::DiskConditions;
-use super::directories::is_directory;
 use super::disk::{SimDisk, SyncPoint};
 use super::hash_rng::HashRng;
 use super::node::{Node, store_waker};
 use super::observe::{DiskAct, Effect, Observed};
+use super::paths::is_directory;
 use super::world::{BootId, Scheduled, World};
 use crate::disk_op::{DiskError, DiskOp};
 use crate::{NodeId, Tuning, settings};

@@ -1,6 +1,6 @@
 //! The names of the files on a simulated disk, and changes to them.
 
-use super::directories::is_directory;
+use super::paths::{is_directory, renamed};
 use std::sync::Arc;
 
 pub(super) type Name = Arc<str>;
@@ -30,7 +30,7 @@ impl FileNames {
     /// Moves everything below the directory `from` to the directory `to`.
     fn move_children(&mut self, from: &str, to: &str) {
         for (name, inode) in std::mem::take(&mut self.0) {
-            let moved = name.strip_prefix(from).map(|rest| Name::from(format!("{to}{rest}")));
+            let moved = renamed(&name, from, to).map(Name::from);
             self.insert(moved.unwrap_or(name), inode);
         }
     }

@@ -46,6 +46,7 @@ mod node;
 mod observe;
 mod output;
 mod panic_guard;
+pub mod paths;
 mod probe;
 mod queue;
 mod rule;

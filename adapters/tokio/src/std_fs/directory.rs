@@ -1,9 +1,10 @@
 //! The operations that read or change names.
 
-use super::errors::{io_error, os_error, unsupported};
-use super::names::{self, at_path, check_path, is_directory, name_of, on_disk};
+use super::errors::{io_error, os_error, path_error, unsupported};
+use super::names::{at_path, check_path, name_of, on_disk, paths};
 use super::{FileType, Metadata, Permissions};
 use crate::machine::BootMachine;
+use labrpc::sim::paths::is_directory;
 use labrpc::{BlockingDisk, lock};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -49,10 +50,10 @@ pub fn create_dir<P: AsRef<Path>>(path: P) -> io::Result<()> {
     let name = name_of(&path)?;
     on_disk(|disk| {
         check_path(disk, path.as_ref().components().as_path())?;
-        if names::find(disk, &name)?.is_some() {
+        if paths(disk).find(&name).map_err(path_error)?.is_some() {
             return Err(os_error(ErrorKind::AlreadyExists));
         }
-        names::check_place(disk, &name)?;
+        paths(disk).check_place(&name).map_err(path_error)?;
         disk.create(&format!("{name}/")).map(drop).map_err(io_error)
     })
 }
@@ -61,11 +62,13 @@ pub fn create_dir<P: AsRef<Path>>(path: P) -> io::Result<()> {
 pub fn create_dir_all<P: AsRef<Path>>(path: P) -> io::Result<()> {
     let name = name_of(path)? + "/";
     on_disk(|disk| {
-        name.match_indices('/').try_for_each(|(end, _)| match names::find(disk, &name[..end])? {
-            None => disk.create(&name[..=end]).map(drop).map_err(io_error),
-            Some(found) if is_directory(&found) => Ok(()),
-            Some(_) if end + 1 == name.len() => Err(os_error(ErrorKind::AlreadyExists)),
-            Some(_) => Err(os_error(ErrorKind::NotADirectory)),
+        name.match_indices('/').try_for_each(|(end, _)| {
+            match paths(disk).find(&name[..end]).map_err(path_error)? {
+                None => disk.create(&name[..=end]).map(drop).map_err(io_error),
+                Some(found) if is_directory(&found) => Ok(()),
+                Some(_) if end + 1 == name.len() => Err(os_error(ErrorKind::AlreadyExists)),
+                Some(_) => Err(os_error(ErrorKind::NotADirectory)),
+            }
         })
     })
 }
@@ -110,27 +113,17 @@ pub fn remove_file<P: AsRef<Path>>(path: P) -> io::Result<()> {
     let name = name_of(&path)?;
     on_disk(|disk| {
         check_path(disk, path)?;
-        names::check_place(disk, &name)?;
+        paths(disk).check_place(&name).map_err(path_error)?;
         unlink(disk, &name)
     })
-}
-
-fn check_removable(disk: &BlockingDisk, directory: &str) -> io::Result<()> {
-    match directory {
-        "" => Err(os_error(ErrorKind::ResourceBusy)),
-        _ if !is_directory(directory) => Err(os_error(ErrorKind::NotADirectory)),
-        _ if !names::below(disk, directory)?.is_empty() => {
-            Err(os_error(ErrorKind::DirectoryNotEmpty))
-        }
-        _ => Ok(()),
-    }
 }
 
 /// Removes a directory. Fails unless it is empty.
 pub fn remove_dir<P: AsRef<Path>>(path: P) -> io::Result<()> {
     on_disk(|disk| {
         let name = at_path(disk, path)?;
-        check_removable(disk, &name).and_then(|()| unlink(disk, &name))
+        paths(disk).check_removal(&name, true).map_err(path_error)?;
+        unlink(disk, &name)
     })
 }
 
@@ -138,7 +131,10 @@ pub fn remove_dir<P: AsRef<Path>>(path: P) -> io::Result<()> {
 pub fn remove_dir_all<P: AsRef<Path>>(path: P) -> io::Result<()> {
     on_disk(|disk| {
         let name = at_path(disk, &path)?;
-        let below = if is_directory(&name) { names::below(disk, &name)? } else { Vec::new() };
+        if !is_directory(&name) {
+            return Ok(());
+        }
+        let below = paths(disk).below(&name).map_err(path_error)?;
         below.iter().rev().try_for_each(|it| unlink(disk, it))
     })?;
     remove_dir(path)
@@ -146,18 +142,15 @@ pub fn remove_dir_all<P: AsRef<Path>>(path: P) -> io::Result<()> {
 
 /// Renames a file or a directory. It atomically replaces a file, or an empty directory, at `to`.
 pub fn rename<P: AsRef<Path>, Q: AsRef<Path>>(from: P, to: Q) -> io::Result<()> {
-    let mut new = name_of(&to)?;
+    let target = name_of(&to)?;
     on_disk(|disk| {
         let old = at_path(disk, from)?;
         if is_directory(&old) {
             check_path(disk, to.as_ref().components().as_path())?;
-            check_new_directory(disk, &old, &new)?;
-            new.push('/');
         } else {
             check_path(disk, to)?;
-            names::check_place(disk, &new)?;
         }
-        if old != new {
+        if let Some(new) = paths(disk).check_rename(&old, &target).map_err(path_error)? {
             let machine = BootMachine::current();
             let open = &mut *lock(&machine.open_files);
             let rename = || disk.rename(&old, &new).map_err(io_error);
@@ -168,24 +161,14 @@ pub fn rename<P: AsRef<Path>, Q: AsRef<Path>>(from: P, to: Q) -> io::Result<()> 
     })
 }
 
-/// `new` has no `/` at its end.
-fn check_new_directory(disk: &BlockingDisk, old: &str, new: &str) -> io::Result<()> {
-    match names::find(disk, new)? {
-        Some(same) if same == old => Ok(()),
-        _ if new.starts_with(old) => Err(os_error(ErrorKind::InvalidInput)),
-        Some(replaced) => check_removable(disk, &replaced),
-        None => names::check_place(disk, new),
-    }
-}
-
 /// Lists a directory, in the order of the names. Fails if there is none.
 pub fn read_dir<P: AsRef<Path>>(path: P) -> io::Result<ReadDir> {
     let path = path.as_ref();
     on_disk(|disk| {
         check_path(disk, path)?;
-        let prefix = names::existing_directory(disk, &name_of(path)?)?;
+        let prefix = paths(disk).directory(&name_of(path)?).map_err(path_error)?;
         let mut entries = BTreeMap::new();
-        for name in names::below(disk, &prefix)? {
+        for name in paths(disk).below(&prefix).map_err(path_error)? {
             let own = name[prefix.len()..].split_inclusive('/').next().unwrap_or_default();
             let kind = Metadata::of(disk, &format!("{prefix}{own}"))?.file_type();
             entries.insert(path.join(own.trim_end_matches('/')), kind);

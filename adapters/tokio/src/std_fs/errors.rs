@@ -2,6 +2,7 @@
 
 use crate::machine::{BootMachine, MACHINE};
 use labrpc::DiskError;
+use labrpc::sim::paths::PathError;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -54,6 +55,17 @@ pub(super) fn io_error(error: DiskError) -> io::Error {
         _ => ErrorKind::Other,
     };
     os_error(io::Error::new(kind, error))
+}
+
+pub(super) fn path_error(error: PathError) -> io::Error {
+    os_error(match error {
+        PathError::Disk(why) => return io_error(why),
+        PathError::NotDirectory => ErrorKind::NotADirectory,
+        PathError::IsDirectory => ErrorKind::IsADirectory,
+        PathError::NotEmpty => ErrorKind::DirectoryNotEmpty,
+        PathError::BuiltIn => ErrorKind::ResourceBusy,
+        PathError::Immovable => ErrorKind::InvalidInput,
+    })
 }
 
 pub(super) fn unsupported(what: &str) -> io::Error {

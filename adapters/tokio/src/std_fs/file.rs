@@ -1,11 +1,11 @@
 //! Open files. Reads and writes take no time, as with a page cache.
 
-use super::errors::{EBADF, EINVAL, io_error, numbered, os_error, unsupported};
-use super::names::{self, check_path, is_directory, name_of, on_disk};
+use super::errors::{EBADF, EINVAL, io_error, numbered, os_error, path_error, unsupported};
+use super::names::{check_path, name_of, on_disk, paths};
 use super::{Metadata, OpenOptions, Permissions, TryLockError};
 use crate::machine::BootMachine;
-use crate::open_files::FileLock;
 use bytes::Bytes;
+use labrpc::sim::paths::{FileLock, is_directory};
 use labrpc::{BlockingFile, lock};
 use std::fmt;
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom, Write};
@@ -22,7 +22,10 @@ pub fn read<P: AsRef<Path>>(path: P) -> io::Result<Vec<u8>> {
     let name = name_of(&path)?;
     on_disk(|disk| {
         check_path(disk, path)?;
-        names::check_place(disk, &name).and_then(|()| disk.read(&name).map_err(io_error))
+        paths(disk)
+            .check_place(&name)
+            .map_err(path_error)
+            .and_then(|()| disk.read(&name).map_err(io_error))
     })
 }
 

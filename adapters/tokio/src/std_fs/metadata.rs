@@ -2,8 +2,8 @@
 
 use super::Permissions;
 use super::errors::{io_error, unsupported};
-use super::names::is_directory;
 use labrpc::BlockingDisk;
+use labrpc::sim::paths::is_directory;
 use std::io;
 use std::os::unix::fs::PermissionsExt;
 // tidy: allow(pure): only the type appears, in the signatures of `std::fs`.

@@ -1,8 +1,9 @@
 //! Opens a file.
 
 use super::File;
-use super::errors::{io_error, os_error};
-use super::names::{self, check_path, is_directory, name_of, on_disk};
+use super::errors::{io_error, os_error, path_error};
+use super::names::{check_path, name_of, on_disk, paths};
+use labrpc::sim::paths::is_directory;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
@@ -61,7 +62,7 @@ impl OpenOptions {
         }
         on_disk(|disk| {
             check_path(disk, path)?;
-            match names::find(disk, &name)? {
+            match paths(disk).find(&name).map_err(path_error)? {
                 Some(_) if self.create_new => return Err(os_error(ErrorKind::AlreadyExists)),
                 Some(it) if is_directory(&it) && options.write => {
                     return Err(os_error(ErrorKind::IsADirectory));
@@ -70,12 +71,12 @@ impl OpenOptions {
                     disk.open(&name).and_then(|it| it.truncate(0)).map_err(io_error)?;
                 }
                 None if creates => {
-                    names::check_place(disk, &name)?;
+                    paths(disk).check_place(&name).map_err(path_error)?;
                     disk.create(&name).map_err(io_error)?;
                 }
                 _ => {}
             }
-            Ok(File::of(names::existing(disk, &name)?, options))
+            Ok(File::of(paths(disk).existing(&name).map_err(path_error)?, options))
         })
     }
 }

@@ -5,6 +5,7 @@ use super::mappings::FileMapping;
 use super::memory::{Errno, WasiResult};
 use super::metadata::FileMetadata;
 use super::sharing::DiskSharer;
+use labrpc::sim::paths::{FileLock, is_directory};
 use labrpc::{BlockingDisk, Disk, Env};
 use std::collections::BTreeMap;
 
@@ -22,7 +23,7 @@ const REGULAR: u64 = 4;
 
 #[derive(Default)]
 pub struct OpenEntry {
-    /// On the disk: see `paths`.
+    /// On the disk: see [`labrpc::sim::paths`].
     pub name: String,
     pub position: u64,
     pub appends: bool,
@@ -32,12 +33,6 @@ pub struct OpenEntry {
     pub lock: Option<FileLock>,
     /// Of a directory: its names when the guest began to read it. A position in it stays valid.
     pub listing: Vec<String>,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum FileLock {
-    Shared,
-    Exclusive,
 }
 
 pub struct GuestFiles {
@@ -57,10 +52,6 @@ pub struct GuestFiles {
     capacity: u64,
     /// The files can grow by at least this many bytes.
     room: u64,
-}
-
-pub fn is_directory(name: &str) -> bool {
-    name.is_empty() || name.ends_with('/')
 }
 
 pub fn file_type(name: &str) -> u64 {
@@ -260,8 +251,7 @@ impl GuestFiles {
         };
         let name = self.name(file)?;
         let others = self.open.iter().filter(|(other, it)| **other != file && it.name == name);
-        let mut pairs = others.filter_map(|(_, it)| it.lock.zip(wanted));
-        if pairs.any(|pair| pair != (FileLock::Shared, FileLock::Shared)) {
+        if wanted.is_some_and(|lock| !lock.is_free(others.filter_map(|(_, it)| it.lock))) {
             return Err(Errno::Again);
         }
         self.get(file).map(|entry| entry.lock = wanted)

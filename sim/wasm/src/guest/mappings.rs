@@ -5,8 +5,9 @@
 //! little earlier, but it can separate the stores to two mappings.
 
 use super::failure::GuestStop;
-use super::files::{GuestFiles, PAGE, is_directory};
+use super::files::{GuestFiles, PAGE};
 use super::memory::{Errno, GuestMemory, WasiResult};
+use labrpc::sim::paths::is_directory;
 use std::ops::Range;
 
 const CHUNK: usize = 64 << 10;

@@ -6,6 +6,7 @@ use super::files::{GuestFiles, file_type};
 use super::memory::WasiResult;
 use super::sockets::SOCKET;
 use labrpc::lock;
+use labrpc::sim::paths::split;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
@@ -67,8 +68,7 @@ impl GuestFiles {
 
     /// Call this if the name has appeared in its directory, or has left it.
     pub(super) fn note_entry(&mut self, name: &str) {
-        let end = name.trim_end_matches('/').rfind('/').map_or(0, |at| at + 1);
-        self.note_modification(&name[..end]);
+        self.note_modification(split(name).0);
     }
 
     pub(super) fn note_creation(&mut self, name: &str) {

@@ -1,16 +1,14 @@
-//! The paths and directories of a guest, as names on the simulated disk.
-//!
-//! The name of a file is its path without the first `/`. A directory is an empty file whose name
-//! ends with `/`. The root has the empty name.
+//! The paths and directories of a guest, as [names](labrpc::sim::paths) on the simulated disk.
 
-use super::files::{GuestFiles, ORPHAN, OpenEntry, file_type, is_directory};
+use super::files::{GuestFiles, ORPHAN, OpenEntry, file_type};
 use super::memory::{Errno, WasiResult};
 use super::sharing::NameChange;
 use super::sockets::SOCKET;
+use labrpc::sim::paths::{DiskPaths, PathError, is_directory, renamed};
 
 const MAX_PATH: usize = 1024;
 /// Programs expect these directories, so they need no file.
-const BUILT_IN: [&str; 2] = ["", "tmp/"];
+const BUILT_IN: &[&str] = &["tmp/"];
 
 /// `oflags`, `fdflags` and `rights` in WASI.
 const CREATE: u32 = 1;
@@ -22,7 +20,24 @@ const SYNC: u32 = 2 | 16;
 const MAY_READ: u64 = 1 << 1;
 const MAY_WRITE: u64 = 1 << 6;
 
+impl From<PathError> for Errno {
+    fn from(error: PathError) -> Errno {
+        match error {
+            PathError::Disk(why) => why.into(),
+            PathError::NotDirectory => Errno::NotDirectory,
+            PathError::IsDirectory => Errno::IsDirectory,
+            PathError::NotEmpty => Errno::NotEmpty,
+            PathError::BuiltIn => Errno::NotCapable,
+            PathError::Immovable => Errno::Invalid,
+        }
+    }
+}
+
 impl GuestFiles {
+    fn paths(&self) -> DiskPaths<'_> {
+        DiskPaths::new(&self.instant, BUILT_IN)
+    }
+
     /// The name that a file at this path has. Its directory must exist.
     pub fn resolve(&self, base: u32, path: &[u8]) -> WasiResult<String> {
         let base =
@@ -39,14 +54,14 @@ impl GuestFiles {
                 part => parts.push(part),
             }
         }
-        let parent = self.find(&parts[..parts.len().saturating_sub(1)].join("/"))?;
-        if is_directory(&parent) { Ok(parts.join("/")) } else { Err(Errno::NotDirectory) }
+        let path = parts.join("/");
+        self.paths().check_parent(&path)?;
+        Ok(path)
     }
 
     /// The name of the file or the directory at a resolved path.
     pub fn find(&self, path: &str) -> WasiResult<String> {
-        let exists = |name: &String| BUILT_IN.contains(&&**name) || self.instant.open(name).is_ok();
-        [path.into(), format!("{path}/")].into_iter().find(exists).ok_or(Errno::NotFound)
+        Ok(self.paths().existing(path)?)
     }
 
     pub async fn open(
@@ -90,10 +105,9 @@ impl GuestFiles {
         if self.find(path).is_ok() {
             return Ok(());
         }
-        let directories = path.match_indices('/').map(|(end, _)| &path[..=end]);
-        for directory in directories.filter(|it| !BUILT_IN.contains(it)) {
+        for directory in path.match_indices('/').map(|(end, _)| &path[..=end]) {
             // Replacing a directory would lose the files in it.
-            if self.instant.open(directory).is_err() {
+            if !self.paths().has(directory)? {
                 self.instant.create(directory)?;
             }
         }
@@ -127,7 +141,8 @@ impl GuestFiles {
 
     pub async fn remove(&mut self, path: String, as_directory: bool) -> WasiResult {
         let name = self.find(&path)?;
-        self.release(&name, as_directory)?;
+        self.paths().check_removal(&name, as_directory)?;
+        self.release(&name)?;
         let removal = self.removal(&name);
         self.disk.remove(&name).await?;
         self.tell_others(removal);
@@ -135,16 +150,9 @@ impl GuestFiles {
         Ok(())
     }
 
-    /// Checks that a name may go. Its descriptors continue with a copy of the file.
-    fn release(&mut self, name: &str, as_directory: bool) -> WasiResult {
-        match (is_directory(name), as_directory) {
-            (true, false) => return Err(Errno::IsDirectory),
-            (false, true) => return Err(Errno::NotDirectory),
-            (true, true) if BUILT_IN.contains(&name) => return Err(Errno::NotCapable),
-            (true, true) if self.tree(name)?.len() > 1 => return Err(Errno::NotEmpty),
-            _ => {}
-        }
-        if !as_directory && self.is_open(name) {
+    /// Call this before a name goes. The descriptors of a file continue with a copy of it.
+    fn release(&mut self, name: &str) -> WasiResult {
+        if !is_directory(name) && self.is_open(name) {
             let copy = self.create_orphan(&self.instant.read(name)?)?;
             self.redirect(name, &copy);
         }
@@ -186,13 +194,9 @@ impl GuestFiles {
 
     pub async fn rename(&mut self, from: String, to: String) -> WasiResult {
         let old = self.find(&from)?;
-        if from == to {
-            return Ok(());
-        } else if BUILT_IN.contains(&&*old) || (is_directory(&old) && to.starts_with(&old)) {
-            return Err(Errno::Invalid);
-        }
-        if let Ok(replaced) = self.find(&to) {
-            self.release(&replaced, is_directory(&old))?;
+        let Some(new) = self.paths().check_rename(&old, &to)? else { return Ok(()) };
+        if self.paths().has(&new)? {
+            self.release(&new)?;
         }
         self.note_entry(&from);
         self.note_entry(&to);
@@ -204,17 +208,16 @@ impl GuestFiles {
             return Ok(());
         }
         let tree = self.tree(&old)?;
-        self.instant.rename(&old, &format!("{to}/"))?;
+        self.instant.rename(&old, &new)?;
         for name in tree {
-            self.follow_rename(&name, &format!("{to}{}", &name[from.len()..]));
+            self.follow_rename(&name, &renamed(&name, &old, &new).expect("it is in the tree"));
         }
         Ok(())
     }
 
     /// A directory, and everything below it.
     fn tree(&self, directory: &str) -> WasiResult<Vec<String>> {
-        let all = BUILT_IN.map(String::from).into_iter().chain(self.instant.list()?);
-        Ok(all.filter(|name| name.starts_with(directory)).collect())
+        Ok([vec![directory.into()], self.paths().below(directory)?].concat())
     }
 
     /// The entries of a directory as `fd_readdir` returns them, without the first `skipped`.

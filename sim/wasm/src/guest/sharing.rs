@@ -3,9 +3,10 @@
 //! A descriptor refers to its file by name, so each process tells the others which names it has
 //! changed. If a file is removed while it is open, each process continues with its own copy.
 
-use super::files::{GuestFiles, is_directory};
+use super::files::GuestFiles;
 use super::memory::WasiResult;
 use bytes::Bytes;
+use labrpc::sim::paths::is_directory;
 use labrpc::{Env, NodeId, lock};
 use std::sync::{Arc, Mutex, Weak};
 
