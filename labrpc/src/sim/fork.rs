@@ -26,7 +26,6 @@ pub struct Fork {
 }
 
 /// Decides at the event of a fork which fork of that event follows. `None` ends the run.
-#[doc(hidden)]
 pub type ForkChoice = Box<dyn FnOnce() -> Option<Fork> + Send>;
 
 /// The fork of a run, and its progress.

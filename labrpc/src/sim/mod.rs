@@ -285,7 +285,6 @@ impl SimHandle {
     }
 
     /// Like [`fork`](Self::fork). `choice` replaces the fork when its event is reached.
-    #[doc(hidden)]
     pub fn fork_by(&self, fork: Fork, choice: Option<ForkChoice>) -> Reseed {
         self.env.shared.lock().set_fork(fork, choice)
     }
@@ -371,7 +370,6 @@ impl SimHandle {
     ///
     /// # Panics
     /// If `env` belongs to a node of the `net` backend.
-    #[doc(hidden)]
     pub fn remark_from(&self, env: &Env, remark: &dyn Any) -> bool {
         let boot_id = env.sim_boot_id();
         let mut world = self.env.shared.lock();

@@ -476,7 +476,6 @@ pub trait Observer: Any + Send {
     fn printed(&mut self, _stamp: EventTime, _node: NodeId, _line: &str, _source: SourceLine) {}
 
     /// Handles a [remark](super::SimHandle::remark_from) of a node.
-    #[doc(hidden)]
     fn remarked(&mut self, _stamp: EventTime, _node: NodeId, _remark: &dyn std::any::Any) {}
 }
 

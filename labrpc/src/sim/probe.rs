@@ -122,7 +122,6 @@ impl RunProbe {
     }
 
     /// The virtual time and the rate of the latest messages, for people.
-    #[doc(hidden)]
     pub fn describe_traffic(&self) -> Option<String> {
         self.traffic.try_lock()?.describe()
     }

@@ -17,15 +17,10 @@ mod guest;
 mod jumps;
 mod module;
 
-pub use go::{PROBE_PACKAGE, ProbeSetup, ProbedModule, ProgramProbes};
+pub use go::{GUEST_PACKAGE, GoBuild, PROBE_PACKAGE, ProbeSetup, ProbedModule, ProgramProbes};
 pub use guest::{
-    ASSERTION_FILE, DATA_RACE, DiskSharing, FailpointAction, FileMetadata, GuestEnd, GuestMachine,
-    GuestProbes, OutputReader, ProcessControl,
-};
-
-pub use go::{GUEST_PACKAGE, GoBuild};
-pub use guest::{
-    ENDLESS_LOOP, GUEST_CHECKS, GuestChannel, GuestFailure, GuestFrame, GuestInput, GuestSetup,
-    MEMORY_LIMIT,
+    ASSERTION_FILE, DATA_RACE, DiskSharing, ENDLESS_LOOP, FailpointAction, FileMetadata,
+    GUEST_CHECKS, GuestChannel, GuestEnd, GuestFailure, GuestFrame, GuestInput, GuestMachine,
+    GuestProbes, GuestSetup, MEMORY_LIMIT, OutputReader, ProcessControl,
 };
 pub use module::GuestModule;

@@ -98,7 +98,6 @@ impl GuestModule {
     }
 
     /// Like [`run`](Self::run), and follows the probes of the module.
-    #[doc(hidden)]
     pub async fn run_with_probes(
         &self,
         env: Env,
@@ -109,7 +108,6 @@ impl GuestModule {
     }
 
     /// Like [`run_with_probes`](Self::run_with_probes), for a guest with sockets.
-    #[doc(hidden)]
     pub async fn run_on_machine(
         &self,
         env: Env,

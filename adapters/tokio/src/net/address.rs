@@ -15,11 +15,11 @@ pub trait ToSocketAddrs:
     + for<'a, 'b> Alias<&'a &'b Self, Of = &'a &'b Self>
     + for<'a, 'b> Alias<&'a &'b Self, Of: Address<Self::KindOfSecondReference>>
 {
-    #[doc(hidden)]
+    /// Whether this type is text or a pair. Only the compiler needs the three kinds.
     type Kind;
-    #[doc(hidden)]
+    /// The kind of `&Self`.
     type KindOfReference;
-    #[doc(hidden)]
+    /// The kind of `&&Self`.
     type KindOfSecondReference;
 }
 

@@ -30,7 +30,6 @@ impl GoBuild {
     ///
     /// # Errors
     /// If Go is missing, or refuses the module.
-    #[doc(hidden)]
     pub fn import_path(&self) -> Result<Option<String>, String> {
         Ok(Some(self.ask("{{.ImportPath}}")?).filter(|it| !it.starts_with(['_', '.'])))
     }
@@ -39,7 +38,6 @@ impl GoBuild {
     ///
     /// # Errors
     /// As for [`import_path`](Self::import_path).
-    #[doc(hidden)]
     pub fn embedded_files(&self) -> Result<Vec<PathBuf>, String> {
         Ok(self.ask("{{range .EmbedFiles}}{{.}}\n{{end}}")?.lines().map(PathBuf::from).collect())
     }
@@ -49,7 +47,6 @@ impl GoBuild {
     ///
     /// # Errors
     /// As for [`import_path`](Self::import_path).
-    #[doc(hidden)]
     pub fn sources_that_import(&self, package: &str, backend: &str) -> Result<Vec<String>, String> {
         let template = format!(
             "{{{{.ImportPath}}}}\n{{{{$it := .}}}}{{{{range .Imports}}}}{{{{if eq . {package:?}}}}}\
@@ -86,7 +83,6 @@ impl GoBuild {
     ///
     /// # Errors
     /// As for [`run`](Self::run).
-    #[doc(hidden)]
     pub fn run_with_delays(
         mut self,
         packages: Option<&[String]>,
@@ -112,7 +108,6 @@ impl GoBuild {
     ///
     /// # Errors
     /// As for [`run`](Self::run), or why the program cannot have probes.
-    #[doc(hidden)]
     pub fn run_probed(
         mut self,
         untouched: Vec<PathBuf>,

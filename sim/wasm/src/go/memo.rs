@@ -22,7 +22,6 @@ impl GoBuild {
     ///
     /// # Errors
     /// Those of `build`, or why the cache cannot be used.
-    #[doc(hidden)]
     pub fn memoized(
         self,
         variant: &str,

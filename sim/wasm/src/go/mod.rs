@@ -50,7 +50,6 @@ impl GoBuild {
     }
 
     /// The build of a directory or a `.go` file. `None` for any other path.
-    #[doc(hidden)]
     pub fn of(path: &Path) -> Option<GoBuild> {
         if path.is_dir() {
             return Some(GoBuild { directory: path.into(), ..GoBuild::default() });

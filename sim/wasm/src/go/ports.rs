@@ -105,7 +105,6 @@ impl GoBuild {
     ///
     /// # Errors
     /// What to install, the errors of the compiler, or why the program cannot run on WASI.
-    #[doc(hidden)]
     pub fn as_on_linux(self) -> Result<GoBuild, String> {
         self.ported_or(|plain, why| {
             plain.run()?;
@@ -118,7 +117,6 @@ impl GoBuild {
     ///
     /// # Errors
     /// Also that this version of Go does not fit the patches.
-    #[doc(hidden)]
     pub fn with_sockets(self) -> Result<GoBuild, String> {
         self.ported_or(|plain, why| {
             Err(plain.refusal(format!("this Go gets no sockets: {why}; use Go 1.21 to 1.27")))

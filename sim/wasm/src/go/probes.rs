@@ -75,7 +75,6 @@ impl GoBuild {
     ///
     /// # Errors
     /// As for [`run`](Self::run).
-    #[doc(hidden)]
     pub fn run_with_probes(&self, setup: &ProbeSetup) -> Result<ProbedModule, String> {
         match self.probed(setup) {
             Ok(probed) => Ok(probed),

@@ -119,7 +119,6 @@ impl GoBuild {
     ///
     /// # Errors
     /// If Go is missing, or the cache cannot be written.
-    #[doc(hidden)]
     pub fn redirect(
         &mut self,
         pairs: impl Iterator<Item = (PathBuf, PathBuf)>,
@@ -140,7 +139,6 @@ impl GoBuild {
     ///
     /// # Errors
     /// If Go is missing.
-    #[doc(hidden)]
     pub fn add_flags(&mut self, flags: &[String]) -> Result<(), String> {
         let quoted =
             |it: &String| if it.contains('\'') { format!(" \"{it}\"") } else { format!(" '{it}'") };

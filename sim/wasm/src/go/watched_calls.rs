@@ -23,7 +23,6 @@ impl GoBuild {
     ///
     /// # Errors
     /// If Go is missing, or this version does not fit the patches.
-    #[doc(hidden)]
     pub fn with_watched_calls(mut self) -> Result<GoBuild, String> {
         let root = self.patchable_toolchain()?.goroot;
         let patched = apply(&root, PATCHES.iter().copied());
