@@ -123,8 +123,8 @@ impl<'a> DiskPaths<'a> {
         }
     }
 
-    /// Checks that what has the name `old` can move to a path and replace what is there. Returns its
-    /// new name, or `None` if it is there already.
+    /// Checks that what has the name `old` can move to a path and replace what is there. Returns
+    /// its new name, or `None` if it is there already.
     pub fn check_rename(self, old: &str, path: &str) -> Result<Option<String>, PathError> {
         let is_tree = is_directory(old);
         match self.find(path)? {
