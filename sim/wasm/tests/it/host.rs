@@ -203,7 +203,7 @@ fn a_server_keeps_its_provided_file_and_its_wall_clock_in_a_power_failure() {
 
 #[test]
 fn a_write_to_a_typical_disk_survives_only_with_the_earlier_ones_to_its_page() {
-    let left = (0..16).map(|seed| Some(probe("server-pages", seed, power_failure())?.concat()));
+    let left = (0..32).map(|seed| Some(probe("server-pages", seed, power_failure())?.concat()));
     let Some(left) = left.collect::<Option<std::collections::BTreeSet<_>>>() else { return };
     assert_eq!(Vec::from_iter(left), ["", "a", "ab"]);
 }
