@@ -6,32 +6,38 @@ use crate::ring::lab::ShardlabRing;
 use crate::rsm::lab::SimAdapter;
 use crate::shardkv::lab::ShardlabShards;
 use crate::shardmaster::lab::ShardlabMaster;
-use sim_scenarios::Suite;
+use sim_scenarios::{Suite, suites};
 use std::sync::Arc;
 
 /// This repository's Raft and its scenarios.
 pub fn raft() -> Suite {
-    sim_scenarios::suites::raft(Arc::new(ShardlabRaft))
+    suites::raft(Arc::new(ShardlabRaft))
 }
 
 /// This repository's key/value service and its scenarios.
 pub fn kvraft() -> Suite {
-    sim_scenarios::suites::kv(Arc::new(SimAdapter(ShardlabKv)))
+    let mut suite = suites::kv(Arc::new(SimAdapter(ShardlabKv)));
+    suite.scenarios.extend(suites::KV_INTERNALS.into_iter().flatten());
+    suite
 }
 
 /// This repository's shard controller and its scenarios.
 pub fn shardmaster() -> Suite {
-    sim_scenarios::suites::master(Arc::new(SimAdapter(ShardlabMaster)))
+    suites::master(Arc::new(SimAdapter(ShardlabMaster)))
 }
 
 /// This repository's sharded store and its scenarios.
 pub fn shardkv() -> Suite {
-    sim_scenarios::suites::shards(Arc::new(SimAdapter(ShardlabShards)))
+    let mut suite = suites::shards(Arc::new(SimAdapter(ShardlabShards)));
+    suite.scenarios.extend(suites::SHARD_INTERNALS.into_iter().flatten());
+    suite
 }
 
 /// This repository's ring and its scenarios.
 pub fn ring() -> Suite {
-    sim_scenarios::suites::ring(Arc::new(ShardlabRing))
+    let mut suite = suites::ring(Arc::new(ShardlabRing));
+    suite.scenarios.extend(suites::RING_INTERNALS.into_iter().flatten());
+    suite
 }
 
 /// The suites of the four labs that use Raft.
@@ -42,25 +48,4 @@ pub fn on_raft() -> [Suite; 4] {
 /// The suites of all five labs.
 pub fn all() -> [Suite; 5] {
     [raft(), kvraft(), shardmaster(), shardkv(), ring()]
-}
-
-pub(crate) mod operated {
-    //! The suites of the command. Programs turn each scenario of the public suites into a `Plan`,
-    //! which cannot hold operators. So only these suites have the scenarios with operators.
-
-    use sim_scenarios::Suite;
-    use sim_scenarios::{
-        CLUSTER_OPERATIONS, KV_DISKS, KV_MIXED, KV_REPLICAS, RING_DISKS, RING_OPERATIONS,
-        RING_REPLICAS, SHARD_DISKS, SHARD_MIXED,
-    };
-
-    /// [`all`](super::all), with the scenarios that have operators.
-    pub fn suites_with_operators() -> [Suite; 5] {
-        let [raft, mut kvraft, shardmaster, mut shardkv, mut ring] = super::all();
-        kvraft.scenarios.extend(KV_DISKS.iter().chain(KV_REPLICAS).chain(KV_MIXED));
-        shardkv.scenarios.extend(CLUSTER_OPERATIONS.iter().chain(SHARD_DISKS).chain(SHARD_MIXED));
-        ring.scenarios.extend(RING_DISKS.iter().chain(RING_REPLICAS));
-        ring.scenarios.extend(RING_OPERATIONS);
-        [raft, kvraft, shardmaster, shardkv, ring]
-    }
 }

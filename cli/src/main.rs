@@ -59,7 +59,7 @@ fn execute_in_laboratory(matches: &clap::ArgMatches) -> Option<ExitCode> {
         .iter()
         .find_map(|it| it(matches))
         .or_else(|| {
-            let labs = shardlab::suites_with_operators();
+            let labs = shardlab::suites::all();
             let suites = [&labs[..], &course::all_reference_suites()].concat();
             sim::cli::execute(&suites, matches)
         })

@@ -47,10 +47,9 @@ pub use check_history::ConsistencyModel;
 pub use explain::shared_prefix::run as run_with_shared_prefix;
 pub use sim_check::{KafkaLog, SetElements, check_store};
 pub use sim_model::{
-    CodeAct, CodeEvent, CodeObserver, CodeRemark, LockDelay, LockPlace, NEWEST_FORMAT,
-    OperatorCommand, PlannedCall, RunSpec, UserProgram, missed_situation, released_option_methods,
+    CodeAct, CodeEvent, CodeObserver, CodeRemark, LockDelay, LockPlace, OperatorCommand,
+    PlannedCall, UserProgram, missed_situation,
 };
-pub use sim_runner::run_spec;
 pub use sim_scenarios::{Episode, FaultDraw, FaultKind, FaultProfile, SystemShape};
 
 /// A linearizability checker: see [`sim_check::lin`].
@@ -85,10 +84,10 @@ pub mod oracle {
 /// A run as data, which can be printed, saved, edited and replayed.
 pub mod plan {
     pub use sim_model::plan::{
-        Action, Client, ClientProtocol, Condition, DelayedAction, Engines, FORMAT,
-        FORMAT_WITH_SETTINGS, Fault, FinalPhase, Knobs, KvOp, MessageClass, OnTimeout, Op,
-        OwnSetting, Plan, PlanError, PlannedCondition, PlannedOp, PlannedTtl, PlannedTxn, ReadMode,
-        RuleAction, SETTINGS, Selector, SettingInfo, Step, Trigger, TriggerEvent, Verb,
+        Action, Client, ClientProtocol, Condition, DelayedAction, Engines, FORMAT, Fault,
+        FinalPhase, Knobs, KvOp, MessageClass, OnTimeout, Op, OwnSetting, Plan, PlanError,
+        PlannedCondition, PlannedOp, PlannedTtl, PlannedTxn, ReadMode, RuleAction, SETTINGS,
+        Selector, SettingInfo, Step, Trigger, TriggerEvent, Verb,
     };
     #[doc(hidden)]
     pub use sim_model::plan::{ExpireOption, PlannedCommand, SETTLE, check_printable};

@@ -12,7 +12,7 @@ pub use sim_model::system::black_box::{
 pub use sim_model::system::kv::{CallError, ClerkReply, ClerkSetup, KvClerk, KvSystem};
 pub use sim_model::system::{
     ApplyMsg, Booted, BugInfo, Capabilities, CheckFailures, LogStep, MessageSummary, PeerSetup,
-    RaftPeer, Recovered, RunChecker, SystemUnderTest,
+    RaftPeer, Recovered, RunChecker, System, SystemOptions, SystemUnderTest,
 };
 pub use sim_runner::replicated_log::{LogChecker, ReplicatedLog, StoredSlots};
 pub use sim_scenarios::{PlanBuilder, Scenario, Suite};

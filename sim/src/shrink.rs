@@ -11,28 +11,27 @@
 //! A plan can become so small that every system fails it: without the step that heals a network
 //! partition, no cluster makes progress. [`FairnessGuard`] prevents such plans.
 
-use crate::RunSpec;
 use crate::campaign::IsolatedRuns;
-use crate::system::SystemUnderTest;
+use crate::plan::Plan;
+use crate::system::System;
 use sim_triage::shrink::in_this_process;
 use std::sync::Arc;
 
 pub use sim_triage::shrink::Size;
-pub(crate) use sim_triage::shrink::shrink_spec;
 pub use sim_triage::shrink::{FairnessGuard, Options, Runner, ShrinkError, Tester, shrink};
 
 /// Like [`Runner::new`], for a command. If a worker of this program has the same run, the search
 /// uses workers, so that a smaller plan that crashes counts as one that passes.
 pub(crate) fn runner_of_command(
-    system: &Arc<dyn SystemUnderTest>,
-    spec: &RunSpec,
+    system: &System,
+    plan: &Plan,
     options: Options,
 ) -> Result<Runner, ShrinkError> {
     let hang_after = options.hang_after;
     let here = in_this_process(system, hang_after);
     let workers = IsolatedRuns::default();
-    let apart = move |spec: &RunSpec| workers.run(spec, hang_after);
-    let digest = here(spec).ok_or(ShrinkError::Hung)?.digest;
-    let is_same = apart(spec).is_some_and(|run| run.digest == digest);
-    Runner::with(system, if is_same { Box::new(apart) } else { here }, spec, options)
+    let apart = move |plan: &Plan| workers.run(plan, hang_after);
+    let digest = here(plan).ok_or(ShrinkError::Hung)?.digest;
+    let is_same = apart(plan).is_some_and(|run| run.digest == digest);
+    Runner::with(system, if is_same { Box::new(apart) } else { here }, plan, options)
 }

@@ -3,12 +3,11 @@
 //!
 //! `SHARDLAB_SEEDS=1000` selects the seeds 0 to 999, and `SHARDLAB_SEEDS=17..18` only seed 17.
 
-use crate::RunSpec;
-use crate::campaign::{Finding, Job, ReportStyle, RunCommands, Seeds, cargo_run, run_spec_or_stop};
+use crate::campaign::{Finding, Job, ReportStyle, RunCommands, Seeds, cargo_run, run_or_stop};
 use crate::plan::Plan;
 use crate::runner::{Record, RunReport};
 use crate::scenario::Suite;
-use crate::system::SystemUnderTest;
+use crate::system::System;
 use std::io::Write;
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,13 +44,9 @@ pub fn seeds_or(default: u64) -> std::ops::Range<u64> {
 /// With the last events, if the run hangs: see [`run_or_stop`](crate::campaign::run_or_stop). If
 /// other tests cannot go on after that, for example after endless allocation, the report ends the
 /// process. So does a stack overflow; `replay` then shows the last events of its seed.
-pub fn execute_plan(system: &Arc<dyn SystemUnderTest>, plan: &Plan, record: Record) -> RunReport {
-    execute(system, &plan.into(), record)
-}
-
-fn execute(system: &Arc<dyn SystemUnderTest>, spec: &RunSpec, record: Record) -> RunReport {
-    run_spec_or_stop(system, spec, record, HANG_AFTER).unwrap_or_else(|stuck| {
-        let commands = RunCommands::of_job(&program(), &Job::of(&spec.plan));
+pub fn execute_plan(system: &System, plan: &Plan, record: Record) -> RunReport {
+    run_or_stop(system, plan, record, HANG_AFTER).unwrap_or_else(|stuck| {
+        let commands = RunCommands::of_job(&program(), &Job::of(&plan));
         let report = stuck.report(&commands, Some(timeline::text::Screen::PLAIN));
         if stuck.has_spoiled_process() {
             // The harness would keep the message of a panic until all tests have ended.
@@ -81,7 +76,8 @@ pub fn passes_for(suite: &Suite, scenario: &str, seeds: std::ops::Range<u64>) {
         .scenario(scenario)
         .unwrap_or_else(|| panic!("{} has no scenario `{scenario}`", suite.name));
     for seed in seeds {
-        let report = execute(&suite.system, &suite.spec(scenario, seed, None), Record::Nothing);
+        let report =
+            execute_plan(&suite.system, &suite.plan(scenario, seed, None), Record::Nothing);
         if report.violation().is_some() {
             panic!("{}", failure_text(suite, seed, scenario.name, None));
         }
@@ -99,7 +95,7 @@ pub fn detects(suite: &Suite, bug: &str, scenario: &str, check: &str, seeds: std
         .unwrap_or_else(|| panic!("{} has no scenario `{scenario}`", suite.name));
     let name = scenario.name;
     for seed in seeds {
-        let clean = execute(&suite.system, &suite.spec(scenario, seed, None), Record::Nothing);
+        let clean = execute_plan(&suite.system, &suite.plan(scenario, seed, None), Record::Nothing);
         if clean.violation().is_some() {
             panic!("without the bug: {}", failure_text(suite, seed, name, None));
         }
@@ -112,7 +108,8 @@ pub fn detects(suite: &Suite, bug: &str, scenario: &str, check: &str, seeds: std
             "{name}, seed {seed}: without the bug: {}",
             clean.unreached.join("; ")
         );
-        let buggy = execute(&suite.system, &suite.spec(scenario, seed, Some(bug)), Record::Nothing);
+        let buggy =
+            execute_plan(&suite.system, &suite.plan(scenario, seed, Some(bug)), Record::Nothing);
         match buggy.violation() {
             None => panic!("{name}, seed {seed} does not detect {bug}"),
             Some(violation) if violation.check != check => {
@@ -136,7 +133,8 @@ fn failure_text(suite: &Suite, seed: u64, scenario: &str, bug: Option<&str>) -> 
         bug: bug.map(String::from),
         disabled_checks: Vec::new(),
     };
-    let report = execute(&suite.system, &job.spec(std::slice::from_ref(suite)), Record::Everything);
+    let report =
+        execute_plan(&suite.system, &job.plan(std::slice::from_ref(suite)), Record::Everything);
     match report.violation() {
         Some(violation) => {
             let found = Finding::Violation(Box::new(violation.clone()));

@@ -217,8 +217,6 @@ impl RingSystem for ShardlabRing {
         options
     }
 
-    sim_model::released_option_methods!(RingSystem);
-
     fn bugs(&self) -> Vec<BugInfo> {
         [Bug::cards(Bug::ALL), crate::bugs::cards("ring")].concat()
     }

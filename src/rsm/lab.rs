@@ -148,8 +148,6 @@ impl<S: LabService> SystemUnderTest for SimAdapter<S> {
         options
     }
 
-    sim_model::released_option_methods!(SystemUnderTest);
-
     fn digest_of_snapshot(&self, content: &[u8]) -> Option<u64> {
         S::digest_of_snapshot(content).ok()
     }

@@ -33,7 +33,6 @@ mod ring_mechanisms;
 mod ring_scale;
 mod ring_scenarios;
 mod rsm;
-mod scenario_settings;
 mod script;
 mod shard_scale;
 mod shard_scenarios;

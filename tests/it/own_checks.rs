@@ -1,7 +1,7 @@
 //! A system of any kind can add checks, which are listed, reported and disabled like all others.
 
 use futures::future::BoxFuture;
-use shardlab::suites;
+use shardlab::raft::lab::ShardlabRaft;
 use sim::prelude::*;
 use sim::runner::{Record, run_plan};
 use sim::scenario::checks_of;
@@ -44,7 +44,7 @@ impl RunChecker for FailsAtEnd {
     }
 }
 
-struct CheckedRaft(Arc<dyn SystemUnderTest>);
+struct CheckedRaft(ShardlabRaft);
 
 impl SystemUnderTest for CheckedRaft {
     fn name(&self) -> &'static str {
@@ -114,7 +114,7 @@ fn has_own_checks(suite: Suite, scenario: &str) {
 
 #[test]
 fn a_raft_adds_its_own_checks() {
-    let raft = CheckedRaft(suites::raft().system);
+    let raft = CheckedRaft(ShardlabRaft);
     has_own_checks(sim::scenario::raft::suite(Arc::new(raft)), "basic-agree");
 }
 

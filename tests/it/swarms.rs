@@ -19,7 +19,7 @@ fn plans_with(suite: &Suite, choice: &str, bug: Option<&str>) -> impl Iterator<I
 fn unfocused_plans(suite: &Suite) -> impl Iterator<Item = Plan> {
     let swarm = suite.scenarios.iter().find(|scenario| scenario.origin == Origin::Swarm).unwrap();
     (0..1_000).map(|seed| {
-        let mut builder = PlanBuilder::new(swarm.name, seed, &*suite.system);
+        let mut builder = PlanBuilder::new(swarm.name, seed, &suite.system);
         builder.focus = FocusChoice::Only("none");
         suite.plan_by(builder, swarm, None)
     })
@@ -124,27 +124,26 @@ fn the_swarms_of_the_stores_expire_keys_abort_transactions_and_watch() {
 /// The first of these seeds with which the swarm detects a bug. It must pass without the bug.
 #[cfg(feature = "zoo")]
 fn first_detection(suite: &Suite, bug: &str, seeds: u64) -> Option<u64> {
-    use sim::{RunSpec, run_spec};
-    let fails =
-        |spec: &RunSpec| run_spec(&suite.system, spec, Record::Nothing).violation().is_some();
+    use sim::runner::run_plan;
+    let fails = |plan: &Plan| run_plan(&suite.system, plan, Record::Nothing).violation().is_some();
     // Most of these bugs need a focus, and some a command. Those seeds go first.
     let needs_command = ["rename-", "flush-"].iter().any(|command| bug.starts_with(command));
     let needed = if needs_command { "commands of Redis" } else { "focus " };
-    let is_likely = |spec: &RunSpec| {
+    let is_likely = |plan: &Plan| {
         for (swarm, words) in [("disk", ["room", "full-store"]), ("replica", ["cut-", "tickets"])] {
-            if spec.plan.scenario.ends_with(&format!("{swarm}-swarm")) {
+            if plan.scenario.ends_with(&format!("{swarm}-swarm")) {
                 return words.iter().any(|word| bug.contains(word));
             }
         }
-        !spec.operators.is_empty() || spec.plan.sampled.iter().any(|choice| choice.contains(needed))
+        !plan.operators.is_empty() || plan.sampled.iter().any(|choice| choice.contains(needed))
     };
     let swarms = suite.scenarios.iter().filter(|scenario| scenario.origin == Origin::Swarm);
-    let of_seed = |seed| swarms.clone().map(move |swarm| suite.spec(swarm, seed, Some(bug)));
-    let specs = |likely| (0..seeds).flat_map(of_seed).filter(move |it| is_likely(it) == likely);
-    let mut spec = specs(true).chain(specs(false)).find(fails)?;
-    spec.plan_mut().bug = None;
-    assert!(!fails(&spec), "{bug}, {} seed {}", spec.plan.scenario, spec.plan.seed);
-    Some(spec.plan.seed)
+    let of_seed = |seed| swarms.clone().map(move |swarm| suite.plan(swarm, seed, Some(bug)));
+    let plans = |likely| (0..seeds).flat_map(of_seed).filter(move |it| is_likely(it) == likely);
+    let mut plan = plans(true).chain(plans(false)).find(fails)?;
+    plan.bug = None;
+    assert!(!fails(&plan), "{bug}, {} seed {}", plan.scenario, plan.seed);
+    Some(plan.seed)
 }
 
 /// All bugs take minutes, so without `SHARDLAB_SEEDS` only the first of each suite is hunted.
@@ -153,7 +152,7 @@ fn first_detection(suite: &Suite, bug: &str, seeds: u64) -> Option<u64> {
 fn a_hunt_of_150_seeds_detects_bugs_without_a_targeted_scenario() {
     let count = if std::env::var_os("SHARDLAB_SEEDS").is_some() { usize::MAX } else { 1 };
     let mut missed = Vec::new();
-    for suite in shardlab::suites_with_operators() {
+    for suite in shardlab::suites::all() {
         let bugs = suite.system.bugs().into_iter().filter(|bug| bug.directed.is_none());
         missed.extend(
             bugs.take(count)

@@ -10,8 +10,7 @@ use futures::future::BoxFuture;
 use labrpc::settings::FileSystem;
 use sim::oracle::Violation;
 use sim::prelude::*;
-use sim::system::black_box::BlackBox;
-use sim::system::{SystemOptions, Wording};
+use sim::system::Wording;
 use sim::{LockPlace, UserProgram};
 use sim_streams::requests;
 use sim_wasm::DATA_RACE;
@@ -19,43 +18,54 @@ use sim_wasm::{GUEST_CHECKS, GuestModule};
 use std::sync::Arc;
 use tester::JOB_SCENARIOS;
 
-struct GoSystem {
+const NOT_IN_COURSE: &str = "the tests of your course lack that scenario";
+
+/// A part of the Raft lab.
+struct GoRaft {
+    part: GoPart,
+}
+
+/// A part of any other lab.
+struct GoBlackBox {
     part: GoPart,
     tests: LabTests,
 }
 
 enum LabTests {
     Job(GoJob),
-    Raft,
     Services(GoServices),
+}
+
+impl LabTests {
+    fn black_box(&self) -> &dyn BlackBox {
+        match self {
+            LabTests::Job(job) => job,
+            LabTests::Services(services) => services,
+        }
+    }
 }
 
 pub(crate) fn suites(program: &'static GoProgram) -> Vec<Suite> {
     let checkout = program.checkout;
     let suite = |Part { name, lab, .. }: &Part| {
         let part = GoPart { name, lab: *lab, program, checkout };
-        let tests = match lab {
-            Lab::MapReduce => LabTests::Job(GoJob(part)),
-            Lab::Raft => LabTests::Raft,
-            _ => LabTests::Services(GoServices::new(part)),
-        };
-        let scenarios = match &tests {
-            LabTests::Job(_) => JOB_SCENARIOS.into(),
-            LabTests::Raft => raft::plans::scenarios(name).copied().collect(),
-            LabTests::Services(services) => services.scenarios(),
-        };
-        Suite::of(Arc::new(GoSystem { part, tests }), scenarios.iter())
+        let black_box = |tests| System::BlackBox(Arc::new(GoBlackBox { part, tests }));
+        match lab {
+            Lab::MapReduce => {
+                Suite::of(black_box(LabTests::Job(GoJob(part))), JOB_SCENARIOS.iter())
+            }
+            Lab::Raft => Suite::of(Arc::new(GoRaft { part }), raft::plans::scenarios(name)),
+            _ => {
+                let services = GoServices::new(part);
+                let scenarios = services.scenarios();
+                Suite::of(black_box(LabTests::Services(services)), scenarios.iter())
+            }
+        }
     };
     checkout.design.parts().filter(|it| checkout.parts.contains_key(it.name)).map(suite).collect()
 }
 
-impl GoSystem {
-    fn needs_leases(&self) -> bool {
-        self.part.checkout.has_leases && ["5B", "5C"].contains(&self.part.name)
-    }
-}
-
-impl UserProgram for GoSystem {
+impl UserProgram for GoPart {
     fn build(&self) -> Result<(), String> {
         if self.needs_leases() {
             return Err("parts 5B and 5C do not run with the skeleton of March 2025, whose \
@@ -63,37 +73,33 @@ impl UserProgram for GoSystem {
                         later skeleton"
                 .into());
         }
-        self.part.program.build(self.part.lab)
+        self.program.build(self.lab)
     }
 
     fn why_optional(&self) -> Option<&str> {
-        match self.part.name {
+        match self.name {
             CHALLENGES => Some("these exercises are optional"),
-            "1" if self.part.checkout.parts.iter().any(|(name, begun)| *begun && name != "1") => {
+            "1" if self.checkout.parts.iter().any(|(name, begun)| *begun && name != "1") => {
                 Some("you have started a later lab")
             }
             _ if self.needs_leases() => Some("shardlab cannot test controllers with leases"),
-            name => (!self.part.checkout.parts[name]).then_some("the code looks unwritten"),
+            name => (!self.checkout.parts[name]).then_some("the code looks unwritten"),
         }
     }
 
     fn locks(&self) -> &[LockPlace] {
-        self.part
-            .program
-            .locks(self.part.lab)
-            .filter(|_| self.part.checkout.has_delays)
-            .unwrap_or_default()
+        self.program.locks(self.lab).filter(|_| self.checkout.has_delays).unwrap_or_default()
     }
 
     fn tolerates_delays(&self, plan: &Plan) -> bool {
-        match &self.tests {
-            LabTests::Services(services) => services.tolerates_delays(plan),
-            _ => sim::LockDelay::is_fair_in(plan),
+        match self.lab {
+            Lab::MapReduce | Lab::Raft => sim::LockDelay::is_fair_in(plan),
+            _ => GoServices::new(*self).tolerates_delays(plan),
         }
     }
 
     fn is_detail(&self, message: &str) -> bool {
-        self.part.lab == Lab::MapReduce && mapreduce::is_detail(message)
+        self.lab == Lab::MapReduce && mapreduce::is_detail(message)
     }
 
     /// Two requests for a vote or a task arrive together in these.
@@ -103,64 +109,52 @@ impl UserProgram for GoSystem {
     }
 }
 
-impl SystemUnderTest for GoSystem {
-    fn name(&self) -> &'static str {
-        self.part.name
-    }
-
-    fn boot(&self, env: Env, setup: PeerSetup) -> BoxFuture<'static, Result<Booted, String>> {
-        let part = self.part;
-        Box::pin(async move { raft::server::boot(part, env, setup) })
-    }
-
-    fn as_black_box(&self) -> Option<&dyn BlackBox> {
-        match &self.tests {
-            LabTests::Job(job) => Some(job),
-            LabTests::Raft => None,
-            LabTests::Services(services) => Some(services),
-        }
-    }
-
-    fn recover(&self, _: NodeId, _: &dyn Directory) -> Result<Recovered, String> {
-        Ok(Recovered::default())
+impl GoPart {
+    fn needs_leases(&self) -> bool {
+        self.checkout.has_leases && ["5B", "5C"].contains(&self.name)
     }
 
     fn describe(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<String> {
-        if self.part.lab == Lab::MapReduce {
+        if self.lab == Lab::MapReduce {
             return requests::describe(kind, body);
         }
         gob::describe(if direction == Direction::Reply { body } else { split_request(body).1 })
     }
 
     fn handlers(&self) -> Vec<(Kind, Option<String>)> {
-        let all = self.part.checkout.handlers.iter();
-        let own = all.filter(|(name, _)| self.part.lab != Lab::Raft || !name.contains('.'));
+        let all = self.checkout.handlers.iter();
+        let own = all.filter(|(name, _)| self.lab != Lab::Raft || !name.contains('.'));
         own.map(|(name, at)| (Kind::new(name), Some(at.clone()))).collect()
+    }
+
+    fn checkers(&self) -> Vec<Box<dyn RunChecker>> {
+        let lacks_probes = self.program.locks(self.lab).is_none();
+        let not_checked = Vec::from_iter(lacks_probes.then_some(DATA_RACE));
+        vec![Box::new(ChecksOfServers { not_checked })]
+    }
+
+    fn bugs(&self) -> Vec<BugInfo> {
+        let all = self.checkout.bugs.iter();
+        all.map(|(name, about)| BugInfo { name, about, directed: None, classification: None })
+            .collect()
+    }
+}
+
+impl SystemUnderTest for GoRaft {
+    fn name(&self) -> &'static str {
+        self.part.name
+    }
+
+    fn describe(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<String> {
+        self.part.describe(kind, direction, body)
+    }
+
+    fn handlers(&self) -> Vec<(Kind, Option<String>)> {
+        self.part.handlers()
     }
 
     fn kinds(&self, class: MessageClass) -> &'static [Kind] {
         self.part.program.kinds(class)
-    }
-
-    fn options(&self) -> SystemOptions {
-        let mut options = SystemOptions::default();
-        // A black box has no checks that would need its disks.
-        options.reads_disks = self.part.lab != Lab::Raft;
-        options.capabilities.snapshots = self.part.name == "3D";
-        options.capabilities.groups = self.part.lab != Lab::Raft;
-        options.file_system = (self.part.lab == Lab::MapReduce).then_some(FileSystem::Ext4);
-        options.survives_fork = true;
-        options
-    }
-
-    sim::released_option_methods!(SystemUnderTest);
-
-    fn adapt_plan(&self, plan: &mut Plan) {
-        match &self.tests {
-            LabTests::Job(job) => job.adapt_plan(plan),
-            LabTests::Raft => raft::plans::adapt(plan),
-            LabTests::Services(services) => services.adapt_plan(plan),
-        }
     }
 
     fn module(&self) -> Option<&str> {
@@ -168,35 +162,117 @@ impl SystemUnderTest for GoSystem {
     }
 
     fn program(&self) -> Option<&dyn UserProgram> {
-        Some(self)
+        Some(&self.part)
     }
 
     fn checkers(&self, _: &Plan) -> Vec<Box<dyn RunChecker>> {
-        let lacks_probes = self.part.program.locks(self.part.lab).is_none();
-        let not_checked = Vec::from_iter(lacks_probes.then_some(DATA_RACE));
-        vec![Box::new(ChecksOfServers { not_checked })]
+        self.part.checkers()
     }
 
     fn wording(&self) -> Option<&dyn Wording> {
         Some(&self.part)
     }
 
+    fn bugs(&self) -> Vec<BugInfo> {
+        self.part.bugs()
+    }
+
+    fn boot(&self, env: Env, setup: PeerSetup) -> BoxFuture<'static, Result<Booted, String>> {
+        let part = self.part;
+        Box::pin(async move { raft::server::boot(part, env, setup) })
+    }
+
+    fn recover(&self, _: NodeId, _: &dyn Directory) -> Result<Recovered, String> {
+        Ok(Recovered::default())
+    }
+
+    fn options(&self) -> SystemOptions {
+        let mut options = SystemOptions::default();
+        options.reads_disks = false;
+        options.capabilities.snapshots = self.part.name == "3D";
+        options.survives_fork = true;
+        options
+    }
+
+    fn adapt_plan(&self, plan: &mut Plan) {
+        raft::plans::adapt(plan);
+    }
+
     fn excuse(&self, scenario: &str, violation: &Violation) -> Option<&'static str> {
-        let is_excused = match &self.tests {
-            LabTests::Job(job) => {
-                let why = "the tests of your course don't check this";
-                return job.is_excused(scenario, violation).then_some(why);
-            }
-            LabTests::Raft => raft::plans::is_excused(self.part.checkout, scenario, violation),
-            LabTests::Services(services) => services.is_excused(scenario, violation),
-        };
-        is_excused.then_some("the tests of your course lack that scenario")
+        raft::plans::is_excused(self.part.checkout, scenario, violation).then_some(NOT_IN_COURSE)
+    }
+}
+
+impl BlackBox for GoBlackBox {
+    fn name(&self) -> &'static str {
+        self.part.name
+    }
+
+    fn describe(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<String> {
+        self.part.describe(kind, direction, body)
+    }
+
+    fn handlers(&self) -> Vec<(Kind, Option<String>)> {
+        self.part.handlers()
+    }
+
+    fn kinds(&self, class: MessageClass) -> &'static [Kind] {
+        self.part.program.kinds(class)
+    }
+
+    fn module(&self) -> Option<&str> {
+        self.part.module().map(GuestModule::hash)
+    }
+
+    fn program(&self) -> Option<&dyn UserProgram> {
+        Some(&self.part)
+    }
+
+    fn checkers(&self, _: &Plan) -> Vec<Box<dyn RunChecker>> {
+        self.part.checkers()
+    }
+
+    fn wording(&self) -> Option<&dyn Wording> {
+        Some(&self.part)
     }
 
     fn bugs(&self) -> Vec<BugInfo> {
-        let all = self.part.checkout.bugs.iter();
-        all.map(|(name, about)| BugInfo { name, about, directed: None, classification: None })
-            .collect()
+        self.part.bugs()
+    }
+
+    fn options(&self) -> SystemOptions {
+        let mut options = SystemOptions::default();
+        options.file_system = (self.part.lab == Lab::MapReduce).then_some(FileSystem::Ext4);
+        options.survives_fork = true;
+        options
+    }
+
+    fn check_plan(&self, plan: &Plan) -> Result<(), String> {
+        self.tests.black_box().check_plan(plan)
+    }
+
+    fn begin(&self, plan: Arc<Plan>, referee: Arc<dyn Referee>) -> Arc<dyn BlackBoxRun> {
+        self.tests.black_box().begin(plan, referee)
+    }
+
+    fn checks(&self) -> Vec<&'static CheckInfo> {
+        self.tests.black_box().checks()
+    }
+
+    fn adapt_plan(&self, plan: &mut Plan) {
+        self.tests.black_box().adapt_plan(plan);
+    }
+
+    fn excuse(&self, scenario: &str, violation: &Violation) -> Option<&'static str> {
+        match &self.tests {
+            LabTests::Job(job) => {
+                let why = "the tests of your course don't check this";
+                job.is_excused(scenario, violation).then_some(why)
+            }
+            LabTests::Services(services) => {
+                services.is_excused(scenario, violation).then_some(NOT_IN_COURSE)
+            }
+        }
     }
 }
 

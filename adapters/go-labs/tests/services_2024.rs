@@ -60,8 +60,8 @@ fn a_plan_with_an_operation_that_this_design_lacks_is_refused() {
 fn a_controller_that_moves_too_much_does_not_fail_the_store() {
     for suite in SUITES.iter().filter(|it| it.name == "5B") {
         let scenario = suite.scenario("5b-snapshot").unwrap();
-        let spec = suite.spec(scenario, 0, Some("balances-from-scratch"));
-        let report = sim::run_spec(&suite.system, &spec, sim::runner::Record::Nothing);
+        let plan = suite.plan(scenario, 0, Some("balances-from-scratch"));
+        let report = sim::runner::run_plan(&suite.system, &plan, sim::runner::Record::Nothing);
         assert_eq!(report.violation(), None);
     }
 }

@@ -1,7 +1,6 @@
 //! The solution in `go/raft1` passes, and each of its planted mistakes fails.
 
 use sim::plan::Plan;
-use sim::run_spec;
 use sim::runner::{Record, run_plan};
 use sim::scenario::Suite;
 use sim::shrink::{Options, Runner, shrink};
@@ -83,7 +82,7 @@ fn each_mistake_is_found_replayed_and_shrunk() {
         let hang_after = Duration::from_secs(900);
         let options = Options { jobs: 1, budget: 8, time: None, hang_after, quiet: true };
         let smaller = shrink(&plan, &mut Runner::new(&suite.system, &plan, options).unwrap());
-        assert_eq!(smaller.module(), suite.system.module());
+        assert_eq!(smaller.module.as_deref(), suite.system.module());
         assert_eq!(run(&smaller).violation().expect(bug).check, *check);
     }
 }
@@ -105,8 +104,8 @@ fn the_arrow_and_the_lesson_name_what_the_run_proves() {
     ] {
         let (suite, scenario) =
             suites.iter().find_map(|it| Some((it, it.scenario(scenario)?))).unwrap();
-        let specs = (0..3).map(|seed| suite.spec(scenario, seed, Some(bug)));
-        let mut runs = specs.map(|it| run_spec(&suite.system, &it, Record::Everything).timeline());
+        let plans = (0..3).map(|seed| suite.plan(scenario, seed, Some(bug)));
+        let mut runs = plans.map(|it| run_plan(&suite.system, &it, Record::Everything).timeline());
         let timeline = runs.find(|it| it.violation.is_some()).expect(bug);
         let line = Excerpt::of(&timeline).map_or(String::new(), |it| {
             std::fs::read_to_string(it.file).unwrap().lines().nth(it.line - 1).unwrap().into()

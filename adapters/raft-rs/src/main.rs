@@ -79,7 +79,7 @@ impl RaftLibrary for RaftRs {
             plan.unset(settings::REQUESTS.name);
         }
         // Signatures name this setting, so it must appear only where it has an effect.
-        if !plan.settings().contains_key(settings::REQUESTS.name) {
+        if !plan.settings.contains_key(settings::REQUESTS.name) {
             plan.unset(settings::GUARD_REQUESTS.name);
         }
     }

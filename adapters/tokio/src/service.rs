@@ -11,7 +11,7 @@ use labrpc::sim::SimDuration;
 use send_wrapper::SendWrapper;
 use sim_model::kit::Suite;
 use sim_model::system::BugInfo;
-use sim_model::system::black_box::BlackBoxUnderTest;
+use sim_model::system::System;
 use sim_streams::{APPEND, DELETE, GET, PUT, STORE_CALLS, SWAP, ServerWorkload, plans};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -195,7 +195,7 @@ impl<C: Clone + Send + 'static> TokioService<C> {
             machine: machine.into(),
             counts: counts.clone(),
         };
-        let suite = Suite::of(Arc::new(BlackBoxUnderTest(system)), scenarios.iter());
+        let suite = Suite::of(System::BlackBox(Arc::new(system)), scenarios.iter());
         ServiceTest { suite, counts, options: test }
     }
 

@@ -10,10 +10,10 @@ use futures::future::BoxFuture;
 use labrpc::settings::{FileSystem, LINUX_TCP};
 use labrpc::{Direction, Env, Kind, NodeId, lock};
 use sim_model::checks::CheckInfo;
-use sim_model::{LockPlace, UserProgram};
 use sim_model::plan::{OwnSetting, Plan};
 use sim_model::system::black_box::{BlackBox, BlackBoxClient, BlackBoxRun, LeaderProbe, Referee};
 use sim_model::system::{BugInfo, SystemOptions};
+use sim_model::{LockPlace, UserProgram};
 use sim_streams::{
     LoadChecks, ServerClient, ServerLoad, ServerWorkload, host_name, plans, requests,
 };
@@ -107,7 +107,7 @@ impl<C: Clone + Send + 'static> BlackBox for TokioSystem<C> {
         let bug = plan.bug.clone();
         let checks = LoadChecks { availability: AVAILABILITY, real_work: REAL_WORK, start };
         // Plans from release 0.1.3 lack the setting. A plan from a file may have lasting faults.
-        let is_healthy = plan.settings().get(LINUX_TCP.name) == Some(&1)
+        let is_healthy = plan.settings.get(LINUX_TCP.name) == Some(&1)
             && (plan.net.drop, plan.disk.write_error, plan.disk.sync_error) == (0, 0, 0)
             && plan.disk.capacity.is_none();
         let load = ServerLoad::begin(self.workload.clone(), checks, plan, referee.clone());

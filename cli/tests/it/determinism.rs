@@ -3,9 +3,10 @@
 
 use sim::lin::{Limits, Verdict};
 use sim::oracle::Mark;
+use sim::plan::Plan;
+use sim::runner::run_plan;
 use sim::runner::{Record, RunSummary};
 use sim::scenario::{Scenario, Suite};
-use sim::{RunSpec, run_spec};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::Command;
@@ -118,23 +119,22 @@ const KEPT: &[(&str, Proof)] = &[
     ),
 ];
 
-fn load_plan(name: &str) -> RunSpec {
+fn load_plan(name: &str) -> Plan {
     let path =
         Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/plans").join(format!("{name}.json"));
     let text = std::fs::read_to_string(&path)
         .unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-    let spec = RunSpec::parse(&text).and_then(|spec| spec.check(&[]).map(|()| spec));
-    spec.unwrap_or_else(|error| panic!("{}: {error}", path.display()))
+    let plan = Plan::from_json(&text);
+    plan.unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
 #[test]
 fn regression_plans_pass_and_still_cover_their_situations() {
     let suites = shardlab::suites::all();
     for (name, proof) in KEPT {
-        let mut spec = load_plan(name);
-        let suite =
-            suites.iter().find(|suite| suite.name == spec.plan.suite).expect("the suite exists");
-        let report = run_spec(&suite.system, &spec, Record::Nothing);
+        let mut plan = load_plan(name);
+        let suite = suites.iter().find(|suite| suite.name == plan.suite).expect("the suite exists");
+        let report = run_plan(&suite.system, &plan, Record::Nothing);
         if let Some(violation) = report.violation() {
             panic!("{name}: {} {}", violation.check, violation.detail);
         }
@@ -156,8 +156,8 @@ fn regression_plans_pass_and_still_cover_their_situations() {
             }
             Proof::Bug(..) if !cfg!(feature = "zoo") => {}
             Proof::Bug(bug, check) => {
-                spec.plan_mut().bug = Some((*bug).into());
-                let report = run_spec(&suite.system, &spec, Record::Nothing);
+                plan.bug = Some((*bug).into());
+                let report = run_plan(&suite.system, &plan, Record::Nothing);
                 let seen = report.violation().map(|violation| violation.check.as_str());
                 assert_eq!(seen, Some(*check), "{name} with {bug}");
             }
@@ -171,10 +171,9 @@ fn each_regression_plan_keeps_its_digest() {
     let (suites, names) =
         (shardlab::suites::all(), BTreeSet::from_iter(KEPT.iter().map(|it| it.0)));
     let line = |name: &str| {
-        let spec = load_plan(name);
-        let suite =
-            suites.iter().find(|suite| suite.name == spec.plan.suite).expect("the suite exists");
-        format!("{:016x} {name}\n", run_spec(&suite.system, &spec, Record::Nothing).digest)
+        let plan = load_plan(name);
+        let suite = suites.iter().find(|suite| suite.name == plan.suite).expect("the suite exists");
+        format!("{:016x} {name}\n", run_plan(&suite.system, &plan, Record::Nothing).digest)
     };
     let (file, digests) =
         ("../tests/plan-digests.txt", String::from_iter(names.into_iter().map(line)));
@@ -197,8 +196,7 @@ fn every_regression_plan_has_a_proof() {
 }
 
 fn scenarios() -> Vec<(Arc<Suite>, Scenario)> {
-    let suites =
-        shardlab::suites_with_operators().into_iter().chain(course::all_reference_suites());
+    let suites = shardlab::suites::all().into_iter().chain(course::all_reference_suites());
     let of = |suite: Arc<Suite>| {
         suite.scenarios.clone().into_iter().map(move |scenario| (suite.clone(), scenario))
     };
@@ -210,7 +208,7 @@ fn generated_plans_are_valid() {
     for (suite, scenario) in scenarios() {
         for seed in 0..20 {
             assert_eq!(
-                suite.spec(&scenario, seed, None).check(&[]),
+                suite.plan(&scenario, seed, None).check(),
                 Ok(()),
                 "{} {seed}",
                 scenario.name
@@ -222,9 +220,9 @@ fn generated_plans_are_valid() {
 #[test]
 fn a_plan_survives_a_round_trip_through_json() {
     for (suite, scenario) in scenarios() {
-        let spec = suite.spec(&scenario, 5, None);
-        let back = RunSpec::parse(&spec.to_json()).expect("generated plans are valid");
-        assert_eq!(spec, back, "{}", scenario.name);
+        let plan = suite.plan(&scenario, 5, None);
+        let back = Plan::parse(&plan.to_json()).expect("generated plans are valid");
+        assert_eq!(plan, back, "{}", scenario.name);
     }
 }
 
@@ -252,7 +250,7 @@ fn a_digest_depends_on_the_seed_but_not_on_the_process_the_order_or_a_recording(
         let name = scenario.name;
         let [other, same] = [3, 4].map(|seed| &theirs[&(name.into(), seed)]);
         assert_ne!(other.digest, same.digest, "{name}");
-        let ours = run_spec(&suite.system, &suite.spec(&scenario, 4, None), Record::Everything);
+        let ours = run_plan(&suite.system, &suite.plan(&scenario, 4, None), Record::Everything);
         let (digest, run) = (format!("{:016x}", ours.digest), ours.timeline());
         assert_eq!((&digest, ours.events), (&same.digest, same.events), "{name}");
         assert_eq!(run.skipped + run.events.len() as u64, ours.events, "{name}");

@@ -19,9 +19,8 @@ pub fn swarms() -> impl Iterator<Item = (Suite, Plan)> {
 }
 
 fn forked(suite: &Suite, plan: &Plan, fork: Fork, redraws_plan: bool) -> RunReport {
-    let (system, plan, fork) =
-        (suite.system.clone(), Arc::new(plan.clone()), RunFork { fork, redraws_plan });
-    std::thread::spawn(move || run_fork_here(&system, plan, Record::Everything, Some(fork)))
+    let (system, plan, fork) = (suite.system.clone(), plan.clone(), RunFork { fork, redraws_plan });
+    std::thread::spawn(move || run_fork_here(&system, &plan, Record::Everything, Some(fork)))
         .join()
         .unwrap()
 }

@@ -4,9 +4,8 @@
 use crate::commands::unused_path;
 use history::{History, ObjectModel};
 use serde_json::{Value, json};
-use sim::RunSpec;
 use sim::campaign::Merged;
-use sim::plan::{FORMAT, Plan};
+use sim::plan::Plan;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -105,19 +104,11 @@ fn plans_keep_their_content() {
         let name = file.display().to_string();
         let text = read(&file);
         let recorded: Value = serde_json::from_str(&text).unwrap();
-        // A `Plan` cannot hold the keys that format 4 adds.
-        if recorded["format"].as_u64() >= Some(4) {
-            let spec = RunSpec::parse(&text).and_then(|spec| spec.check(&[]).map(|()| spec));
-            let spec = spec.unwrap_or_else(|why| panic!("{name}: {why}"));
-            keys_of_format_4.extend(spec.key_beyond_plan());
-            assert_contains(&json!(spec), &recorded, &words, &name);
-            assert_eq!(RunSpec::parse(&spec.to_json()), Ok(spec), "{name}");
-        } else {
-            let plan = Plan::from_json(&text).unwrap_or_else(|why| panic!("{name}: {why}"));
-            assert_eq!(plan.format, FORMAT, "{name}");
-            assert_contains(&json!(plan), &recorded, &words, &name);
-            assert_eq!(Plan::from_json(&plan.to_json()), Ok(plan), "{name}");
-        }
+        let plan = Plan::from_json(&text).unwrap_or_else(|why| panic!("{name}: {why}"));
+        keys_of_format_4.extend(plan.operators.first().map(|_| "operators"));
+        keys_of_format_4.extend(plan.lock_delays.first().map(|_| "lock_delays"));
+        assert_contains(&json!(plan), &recorded, &words, &name);
+        assert_eq!(Plan::from_json(&plan.to_json()), Ok(plan), "{name}");
     }
     assert_eq!(keys_of_format_4, BTreeSet::from(["lock_delays", "operators"]));
 }

@@ -57,7 +57,7 @@ fn every_earlier_word_of_a_plan_is_understood() {
     let old = file("words.json", &text);
     let new: Value = serde_json::from_str(&run(&["plan", &old], 0)).unwrap();
     assert_contains(&new, &serde_json::from_str(&text).unwrap(), &words, "plan");
-    assert_eq!((&new["format"], &new["sampled"]), (&json!(FORMAT), &json!(["mute"])));
+    assert_eq!((&new["format"], &new["sampled"]), (&json!(2), &json!(["mute"])));
     assert_eq!(new["script"][8]["do"]["invoke"]["op"]["put"]["value"], "ordering");
     run(&["replay", &old], 0);
     let same = Plan::from_json(&text).unwrap();
@@ -117,7 +117,7 @@ fn what_had_no_effect_in_an_older_plan_still_has_none() {
 
 #[test]
 fn a_newer_plan_is_refused_before_its_unknown_keys() {
-    let newer = format!(r#"{{"weather":{{}},"format":{}}}"#, sim::NEWEST_FORMAT + 1);
+    let newer = format!(r#"{{"weather":{{}},"format":{}}}"#, FORMAT + 1);
     let path = file("newer.json", &newer);
     let commands: [&[&str]; 6] = [
         &["replay"],
@@ -245,7 +245,7 @@ fn a_failure_that_an_earlier_release_saved_is_not_saved_again() {
     run(&campaign, 1);
     let before = saved();
     let plan = before[0].join("plan.json");
-    let older = read(&plan).replace(&format!("\"format\": {FORMAT}"), "\"format\": 1");
+    let older = read(&plan).replace("\"format\": 2", "\"format\": 1");
     std::fs::write(&plan, older).unwrap();
     run(&campaign, 1);
     assert_eq!(saved(), before);

@@ -16,7 +16,8 @@ use shardlab_labs::{Env, Submission};
 use sim::oracle::CheckInfo;
 use sim::plan::Plan;
 use sim::scenario::Suite;
-use sim::system::black_box::{BlackBox, BlackBoxRun, BlackBoxUnderTest, LeaderProbe, Referee};
+use sim::system::System;
+use sim::system::black_box::{BlackBox, BlackBoxRun, LeaderProbe, Referee};
 use sim::system::{BugInfo, MessageClass, MessageSummary, SystemOptions};
 use std::sync::Arc;
 
@@ -27,7 +28,7 @@ pub(crate) fn suite(
     submission: Submission,
 ) -> Suite {
     let system = SubmittedLab { tests, under_test: PartUnderTest { part, submission } };
-    Suite::of(Arc::new(BlackBoxUnderTest(system)), (tests.scenarios)(part).into_iter())
+    Suite::of(System::BlackBox(Arc::new(system)), (tests.scenarios)(part).into_iter())
 }
 
 struct SubmittedLab {
@@ -43,8 +44,6 @@ impl BlackBox for SubmittedLab {
     fn options(&self) -> SystemOptions {
         PartUnderTest::options()
     }
-
-    sim::released_option_methods!(BlackBox);
 
     fn wording(&self) -> Option<&dyn sim::system::Wording> {
         Some(&self.under_test)

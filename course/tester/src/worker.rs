@@ -64,7 +64,7 @@ impl GraderRequest {
 /// Calls the compiled parser of plans. Another copy of it would be two fifths of this package.
 fn plan_from_text<'de, D: Deserializer<'de>>(json: D) -> Result<Plan, D::Error> {
     let text = Box::<RawValue>::deserialize(json)?;
-    Plan::from_json_unchecked(text.get()).map_err(serde::de::Error::custom)
+    Plan::parse(text.get()).map_err(serde::de::Error::custom)
 }
 
 /// What a worker sends to the grader.

@@ -13,10 +13,9 @@ use labrpc::{Direction, Env, Kind, NodeId};
 use sim::oracle::CheckInfo;
 use sim::plan::{KvOp, Op, Plan};
 use sim::scenario::{Scenario, Suite};
+use sim::system::System;
 use sim::system::SystemOptions;
-use sim::system::black_box::{
-    BlackBox, BlackBoxClient, BlackBoxRun, BlackBoxUnderTest, LeaderProbe, Referee,
-};
+use sim::system::black_box::{BlackBox, BlackBoxClient, BlackBoxRun, LeaderProbe, Referee};
 use sim::{LockPlace, UserProgram};
 use sim_streams::{LoadChecks, ServerClient, ServerLoad, plans, requests};
 use sim_wasm::ProcessControl;
@@ -34,7 +33,7 @@ pub(crate) fn suite(program: &'static ServerProgram) -> Suite {
     scenarios.extend(program.file.procedures.keys().map(|name| {
         Scenario::extended(name, "Run the procedure of this name, without faults.", |it| it.plan(1))
     }));
-    Suite::of(Arc::new(BlackBoxUnderTest(ServerSystem(program))), scenarios.iter())
+    Suite::of(System::BlackBox(Arc::new(ServerSystem(program))), scenarios.iter())
 }
 
 struct ServerSystem(&'static ServerProgram);
@@ -108,8 +107,6 @@ impl BlackBox for ServerSystem {
         options.file_system = Some(if is_strict { FileSystem::Posix } else { FileSystem::Ext4 });
         options
     }
-
-    sim::released_option_methods!(BlackBox);
 }
 
 impl UserProgram for ServerSystem {

@@ -9,8 +9,8 @@ use sim_model::UserProgram;
 use sim_model::plan::Plan;
 use sim_model::system::kv::KvSystem;
 use sim_model::system::{
-    Booted, Capabilities, Dialect, DiskTracker, MessageClass, MessageSummary, OwnSetting,
-    PeerSetup, Recovered, RunChecker, SystemOptions, SystemUnderTest,
+    Booted, DiskTracker, MessageClass, MessageSummary, PeerSetup, Recovered, RunChecker,
+    SystemOptions, SystemUnderTest,
 };
 use sim_scenarios::Suite;
 use std::sync::Arc;
@@ -26,20 +26,7 @@ pub trait RaftLibrary: Send + Sync + 'static {
     fn boot(&self, env: Env, setup: PeerSetup) -> BoxFuture<'static, Result<Booted, String>>;
 
     fn options(&self) -> SystemOptions {
-        let mut options = SystemOptions::default();
-        options.capabilities = self.capabilities();
-        options.dialect = self.dialect();
-        options.own_settings = self.own_settings();
-        options.survives_fork = self.survives_fork();
-        options
-    }
-
-    fn capabilities(&self) -> Capabilities {
-        Capabilities::default()
-    }
-
-    fn dialect(&self) -> Dialect {
-        Dialect::default()
+        SystemOptions::default()
     }
 
     fn kinds(&self, class: MessageClass) -> &'static [Kind];
@@ -52,14 +39,6 @@ pub trait RaftLibrary: Send + Sync + 'static {
 
     fn flaw(&self, _kind: Kind, _direction: Direction, _body: &[u8]) -> Option<String> {
         None
-    }
-
-    fn own_settings(&self) -> &'static [OwnSetting] {
-        &[]
-    }
-
-    fn survives_fork(&self) -> bool {
-        false
     }
 
     fn adapt_plan(&self, _plan: &mut Plan) {}
@@ -139,8 +118,6 @@ impl<L: RaftLibrary> SystemUnderTest for WithStore<L> {
         options.supported_settings.push(settings::LOG_REWRITE_BYTES.name);
         options
     }
-
-    sim_model::released_option_methods!(SystemUnderTest);
 
     fn adapt_plan(&self, plan: &mut Plan) {
         self.library.adapt_plan(plan);

@@ -16,7 +16,7 @@ use sim::oracle::CheckInfo;
 use sim::plan::Plan;
 use sim::scenario::{PlanBuilder, Scenario, Suite};
 use sim::system::ServiceObserver;
-use sim::system::black_box::BlackBoxUnderTest;
+use sim::system::System;
 use sim::timeline::SimulatorNote;
 use sim::{LockPlace, UserProgram};
 use sim_wasm::{DATA_RACE, ProgramProbes};
@@ -160,8 +160,8 @@ fn suites(
     let suite = |&workload: &Workload| {
         let host = host.clone();
         let shape = args.shape.clone();
-        let system = BlackBoxUnderTest(ProgramUnderTest { host, workload, shape });
-        Suite::of(Arc::new(system), scenarios.iter())
+        let system = ProgramUnderTest { host, workload, shape };
+        Suite::of(System::BlackBox(Arc::new(system)), scenarios.iter())
     };
     let is_chosen = |it: &&Workload| args.workload.is_none_or(|chosen| chosen == **it);
     Workload::value_variants().iter().filter(is_chosen).map(suite).collect()

@@ -11,8 +11,8 @@ use crate::workload::Workload;
 use labrpc::lock;
 use sim::cli::UnrepeatableSuite;
 use sim::runner::{Record, RunReport, run_plan};
+use sim::system::System;
 use sim::system::SystemUnderTest;
-use sim::system::black_box::BlackBoxUnderTest;
 use std::sync::{Arc, Mutex};
 
 pub struct ProgramSuite {
@@ -38,7 +38,7 @@ impl UnrepeatableSuite for ProgramSuite {
         let scenario = self.scenarios.iter().find(|known| known.name() == scenario);
         let plan = scenario.expect("the suite has named it").plan(self.workload, &self.shape, seed);
         let host = Arc::new(ProcessHost::new(self.program.clone()));
-        let system: Arc<dyn SystemUnderTest> = Arc::new(BlackBoxUnderTest(ProgramUnderTest {
+        let system = System::BlackBox(Arc::new(ProgramUnderTest {
             host: host.clone(),
             workload: self.workload,
             shape: self.shape.clone(),

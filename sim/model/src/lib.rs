@@ -24,8 +24,6 @@ pub use plan::lock_delay::{LockDelay, LockPlace};
 pub use plan::operator::{MoveFailure, Operator, OperatorCommand, Procedure, RingProcedure};
 pub use plan::pipeline::{Pipeline, PipelineStep};
 pub use plan::selector::BUSIEST;
-pub use plan::spec::NEWEST_FORMAT;
-pub use plan::spec::RunSpec;
 pub use plan::step::ANY_FILE;
 pub use system::code::{CodeAct, CodeEvent, CodeObserver, CodeRemark};
 pub use system::logged_call::LoggedCall;

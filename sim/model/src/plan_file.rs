@@ -1,11 +1,10 @@
 //! Parses the text of a plan. The version comes first, because it decides which keys are known.
 
+use crate::compat::plan_meaning;
 use crate::compat::plan_words::Reworded;
-use crate::compat::{check_name, plan_meaning};
 use crate::field_path::field_at;
 use crate::plan::check::check_format;
-use crate::plan::spec::RunSpec;
-use crate::plan::{FORMAT, Plan, PlanError};
+use crate::plan::{Plan, PlanError};
 use serde::Deserialize;
 use serde_json::Deserializer;
 
@@ -19,8 +18,7 @@ impl Plan {
     /// Parses and validates a plan of this or an earlier release.
     ///
     /// # Errors
-    /// [`PlanError`] names the line and the field, or explains why the plan cannot be run. A file
-    /// with `operators` or `lock_delays` is refused, because a `Plan` cannot hold them.
+    /// [`PlanError`] names the line and the field, or explains why the plan cannot be run.
     pub fn from_json(text: &str) -> Result<Plan, PlanError> {
         Plan::from_json_with(text, &[])
     }
@@ -30,36 +28,22 @@ impl Plan {
     /// # Errors
     /// As for [`from_json`](Self::from_json).
     pub fn from_json_with(text: &str, own_checks: &[&str]) -> Result<Plan, PlanError> {
-        let spec = RunSpec::parse(text)?;
-        spec.check(own_checks)?;
-        spec.try_into()
+        let plan = Plan::parse(text)?;
+        plan.check_with(own_checks)?;
+        Ok(plan)
     }
 
-    /// Like [`from_json`](Self::from_json), for a plan that is known to be possible.
-    ///
-    /// # Errors
-    /// If the text is not a plan.
-    #[doc(hidden)]
-    pub fn from_json_unchecked(text: &str) -> Result<Plan, PlanError> {
-        RunSpec::parse(text)?.try_into()
-    }
-}
-
-impl RunSpec {
     /// Parses a file of this or an earlier release. It may still be impossible to run.
     ///
     /// # Errors
     /// [`PlanError`] names the line and the field.
-    pub fn parse(text: &str) -> Result<RunSpec, PlanError> {
+    pub fn parse(text: &str) -> Result<Plan, PlanError> {
         parse(text)
     }
 }
 
-fn parse(text: &str) -> Result<RunSpec, PlanError> {
+fn parse(text: &str) -> Result<Plan, PlanError> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    if let Some(spec) = in_current_words(text) {
-        return Ok(spec);
-    }
     // If the version is unreadable, the whole plan is too, with a better message.
     let version = PlanVersion::deserialize(&mut Deserializer::from_str(text));
     let format = version.ok().and_then(|version| version.format);
@@ -70,7 +54,7 @@ fn parse(text: &str) -> Result<RunSpec, PlanError> {
     };
     let text = reworded.text();
     let mut json = Deserializer::from_str(&text);
-    let mut spec = RunSpec::deserialize(&mut json).map_err(|error| {
+    let mut plan = Plan::deserialize(&mut json).map_err(|error| {
         let field = field_at(&text, error.line(), error.column());
         let (line, column) = place(&error);
         let at = |column| format!(" at line {line} column {column}");
@@ -81,19 +65,8 @@ fn parse(text: &str) -> Result<RunSpec, PlanError> {
         let (line, column) = place(&error);
         PlanError::Trailing { line, column }
     })?;
-    spec.plan_mut().format = FORMAT;
     if reworded.is_old() {
-        plan_meaning::preserve(spec.plan_mut());
+        plan_meaning::preserve(&mut plan);
     }
-    Ok(spec)
-}
-
-/// Reads a plan in one pass, unless it has an error or an earlier word. No earlier key is known to
-/// today's types.
-fn in_current_words(text: &str) -> Option<RunSpec> {
-    let mut json = Deserializer::from_str(text);
-    let mut spec = RunSpec::deserialize(&mut json).ok()?;
-    json.end().ok()?;
-    check_format(std::mem::replace(&mut spec.plan_mut().format, FORMAT).into()).ok()?;
-    spec.plan.disabled_checks.iter().all(|check| check_name(check) == check).then_some(spec)
+    Ok(plan)
 }

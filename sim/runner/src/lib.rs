@@ -31,7 +31,7 @@ mod reports;
 mod run;
 
 pub use report::{describe_waivers, history_of};
-pub use run::{record_here_until, run_chosen_fork_here, run_spec, run_spec_here};
+pub use run::{record_here_until, run_chosen_fork_here, run_fork_here, run_here, run_plan};
 
 pub use recording::{Record, Recording, StateSample};
 pub use report::{RunOutcome, RunReport, RunSummary};
@@ -41,9 +41,7 @@ pub use run::events_of_stopped_run;
 use self::protocols::protocol_of;
 use history::History;
 use labrpc::sim::Fork;
-use sim_model::plan::Plan;
-use sim_model::system::SystemUnderTest;
-use std::sync::Arc;
+use sim_model::system::System;
 
 /// How a run leaves the run of its plan. The default changes nothing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -55,41 +53,13 @@ pub struct RunFork {
     pub redraws_plan: bool,
 }
 
-/// Runs a plan on this thread. The thread must not have run anything else: see
-/// [`labrpc::sim::run`].
-///
-/// # Panics
-/// If the task that executes the script panics.
-pub fn run_here(system: &Arc<dyn SystemUnderTest>, plan: &Plan, record: Record) -> RunReport {
-    run::run_spec_here(system, &plan.into(), record, None)
-}
-
-/// Like [`run_here`], for a fork of the plan's run.
-pub fn run_fork_here(
-    system: &Arc<dyn SystemUnderTest>,
-    plan: Arc<Plan>,
-    record: Record,
-    fork: Option<RunFork>,
-) -> RunReport {
-    run::run_spec_here(system, &Arc::unwrap_or_clone(plan).into(), record, fork)
-}
-
-/// Runs a plan on a new thread.
-///
-/// # Panics
-/// If the task that executes the script panics, or if no thread can be started. A panic of the
-/// system under test is a violation.
-pub fn run_plan(system: &Arc<dyn SystemUnderTest>, plan: &Plan, record: Record) -> RunReport {
-    run::run_spec(system, &plan.into(), record)
-}
-
 /// What [`RunReport::commits`] counts for this system, as text. `None`: it counts nothing.
-pub fn commit_unit(system: &dyn SystemUnderTest) -> Option<&'static str> {
+pub fn commit_unit(system: &System) -> Option<&'static str> {
     let unit = protocol_of(system).narrator().commit_unit();
     unit.filter(|unit| system.wording().is_none_or(|it| it.is_familiar(unit)))
 }
 
 /// Why a run of this system has no history that a checker could read. `None`: it has one.
-pub fn missing_history(system: &dyn SystemUnderTest, history: &History) -> Option<&'static str> {
+pub fn missing_history(system: &System, history: &History) -> Option<&'static str> {
     protocol_of(system).narrator().missing_history(history)
 }

@@ -6,63 +6,76 @@ use crate::protocols::protocol_of;
 use crate::{Record, RunFork, RunOutcome, RunReport};
 use labrpc::Time;
 use labrpc::sim::{Ending, EventTime, Finished, Fork, ForkChoice, Observer, RunProbe, Setup, run};
-use sim_model::RunSpec;
-use sim_model::system::SystemUnderTest;
+use sim_model::plan::Plan;
+use sim_model::system::System;
 use sim_oracle::{Violation, runner_violation};
 use std::sync::Arc;
 
 /// A panic whose message begins with this text marks code that a student has not written yet.
 const NOT_WRITTEN: &str = "not written yet: ";
 
-/// Runs on a new thread: see [`crate::run_plan`].
-pub fn run_spec(system: &Arc<dyn SystemUnderTest>, spec: &RunSpec, record: Record) -> RunReport {
+/// Runs a plan on a new thread.
+///
+/// # Panics
+/// If the task that executes the script panics, or if no thread can be started. A panic of the
+/// system under test is a violation.
+pub fn run_plan(system: &System, plan: &Plan, record: Record) -> RunReport {
     // tidy: allow(pure): the thread surrounds the simulation and is not part of it.
     std::thread::scope(|scope| {
         // tidy: allow(pure): the same.
         let run = std::thread::Builder::new()
-            .name(format!("{} {}", spec.plan.scenario, spec.plan.seed))
-            .spawn_scoped(scope, || run_spec_here(system, spec, record, None))
+            .name(format!("{} {}", plan.scenario, plan.seed))
+            .spawn_scoped(scope, || run_here(system, plan, record))
             .expect("a thread can be started");
         run.join().unwrap_or_else(|payload| std::panic::resume_unwind(payload))
     })
 }
 
-/// Runs on this thread, which must not have run anything else.
-pub fn run_spec_here(
-    system: &Arc<dyn SystemUnderTest>,
-    spec: &RunSpec,
+/// Runs a plan on this thread. The thread must not have run anything else: see
+/// [`labrpc::sim::run`].
+///
+/// # Panics
+/// If the task that executes the script panics.
+pub fn run_here(system: &System, plan: &Plan, record: Record) -> RunReport {
+    run_and_report(system, plan, record, None)
+}
+
+/// Like [`run_here`], for a fork of the plan's run.
+pub fn run_fork_here(
+    system: &System,
+    plan: &Plan,
     record: Record,
     fork: Option<RunFork>,
 ) -> RunReport {
-    run_and_report(system, spec, record, fork.map(|fork| (fork, None)))
+    run_and_report(system, plan, record, fork.map(|fork| (fork, None)))
 }
 
-/// Like [`run_spec_here`]. `choice` decides on the future when the fork's event is reached.
+/// Like [`run_fork_here`]. `choice` decides on the future when the fork's event is reached.
 pub fn run_chosen_fork_here(
-    system: &Arc<dyn SystemUnderTest>,
-    spec: &RunSpec,
+    system: &System,
+    plan: &Plan,
     fork: RunFork,
     choice: ForkChoice,
 ) -> RunReport {
-    run_and_report(system, spec, Record::Nothing, Some((fork, Some(choice))))
+    run_and_report(system, plan, Record::Nothing, Some((fork, Some(choice))))
 }
 
 fn run_and_report(
-    system: &Arc<dyn SystemUnderTest>,
-    spec: &RunSpec,
+    system: &System,
+    plan: &Plan,
     record: Record,
     fork: Option<(RunFork, Option<ForkChoice>)>,
 ) -> RunReport {
-    let plan = &spec.plan;
     let mut omitted = system.options().inapplicable_checks();
     omitted.retain(|check| !plan.disables(check));
-    let mut restricted = spec.clone();
+    let mut restricted = plan.clone();
     let renamed = system.wording().into_iter().flat_map(|it| it.renamed_checks());
     let disabled = renamed.filter(|(_, shown)| plan.disables(shown.id)).map(|(name, _)| name);
     for check in omitted.iter().chain(disabled) {
-        restricted.plan_mut().disabled_checks.push(check.to_string());
+        restricted.disabled_checks.push(check.to_string());
     }
-    let report = report(spec, omitted, simulate(system.clone(), restricted, record, fork));
+    let report =
+        report(plan, omitted, simulate(system.clone(), Arc::new(restricted), record, fork));
     match system.wording() {
         Some(wording) => report.reworded(wording),
         None => report,
@@ -70,16 +83,15 @@ fn run_and_report(
 }
 
 fn simulate(
-    system: Arc<dyn SystemUnderTest>,
-    spec: RunSpec,
+    system: System,
+    plan: Arc<Plan>,
     record: Record,
     fork: Option<(RunFork, Option<ForkChoice>)>,
 ) -> Finished<Notes> {
     let monitor = {
-        let protocol = protocol_of(&*system);
-        protocol.monitor(RunLedger::new(system.clone(), spec.clone(), record, protocol.narrator()))
+        let protocol = protocol_of(&system);
+        protocol.monitor(RunLedger::new(system.clone(), plan.clone(), record, protocol.narrator()))
     };
-    let plan = &spec.plan;
     let setup = Setup {
         seed: plan.seed,
         schedule: plan.schedule,
@@ -88,15 +100,15 @@ fn simulate(
         observer: Box::new(Monitor(monitor)),
     };
     run(setup, move |lab| async move {
-        lab.tune(spec.tuning(system.options().own_settings));
+        lab.tune(plan.tuning(system.options().own_settings));
         if record != Record::Nothing {
             lab.trace_activity();
         }
         let redraw = fork.and_then(|(it, choice)| {
             Some(lab.fork_by(it.fork, choice)).filter(|_| it.redraws_plan)
         });
-        let shared = Arc::new(Shared::new(system, spec, redraw));
-        let protocol = protocol_of(&*shared.system).begin(lab.clone(), shared.clone());
+        let shared = Arc::new(Shared::new(system, plan, redraw));
+        let protocol = protocol_of(&shared.system).begin(lab.clone(), shared.clone());
         PlanRunner::new(lab, shared, protocol).run().await
     })
 }
@@ -111,19 +123,14 @@ pub fn events_of_stopped_run(probe: &RunProbe) -> Option<(timeline::Timeline, Ti
     Some((monitor.ledger().recording.as_ref()?.to_timeline(), now))
 }
 
-/// Like [`run_spec_here`], but ends the run at this event, and records it.
-pub fn record_here_until(
-    system: &Arc<dyn SystemUnderTest>,
-    spec: &RunSpec,
-    event: u64,
-) -> RunReport {
+/// Like [`run_fork_here`], but ends the run at this event, and records it.
+pub fn record_here_until(system: &System, plan: &Plan, event: u64) -> RunReport {
     let fork = RunFork { fork: Fork { after: event, ..Fork::default() }, redraws_plan: false };
-    run_and_report(system, spec, Record::Everything, Some((fork, Some(Box::new(|| None)))))
+    run_and_report(system, plan, Record::Everything, Some((fork, Some(Box::new(|| None)))))
 }
 
 /// `omitted` are the checks that do not apply to the system.
-fn report(spec: &RunSpec, omitted: Vec<&'static str>, finished: Finished<Notes>) -> RunReport {
-    let plan = &spec.plan;
+fn report(plan: &Plan, omitted: Vec<&'static str>, finished: Finished<Notes>) -> RunReport {
     let Finished { outcome, observer: hook, digest, counters, elapsed } = finished;
     let hook: Box<dyn std::any::Any> = hook;
     let Monitor(mut monitor) =
@@ -152,7 +159,7 @@ fn report(spec: &RunSpec, omitted: Vec<&'static str>, finished: Finished<Notes>)
         seed: plan.seed,
         schedule: plan.schedule,
         bug: plan.bug.clone(),
-        sampled: spec.choices(),
+        sampled: plan.choices(),
         outcome: violation
             .map_or(RunOutcome::Ok, |violation| RunOutcome::Violated(Box::new(violation))),
         is_complete,

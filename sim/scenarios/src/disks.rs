@@ -75,10 +75,13 @@ fn shard_swarm(builder: &mut PlanBuilder) -> Plan {
         Procedure::Cluster(ClusterProcedure::Backup { partial: false }),
     );
     backup.retries = 2;
-    builder.spec.operators.push(Operator { commands: vec![backup] });
+    plan.operators.push(Operator { commands: vec![backup] });
     match filling.rng.below(4) {
         0 => filling.make_room(&mut plan),
-        3 => builder.spec.operators.push(filling.offer_a_shard(&mut plan)),
+        3 => {
+            let operator = filling.offer_a_shard(&mut plan);
+            plan.operators.push(operator);
+        }
         1 => {
             plan.assign(0, G3).sleep_millis(2 * QUIET_MILLIS);
             filling.run(&mut plan, READER, put(&key_of(1), "again"));
@@ -107,9 +110,9 @@ impl Filling {
         let mut rng = builder.separate_rng("filling");
         let is_on_disk = rng.chance(500_000);
         if builder.ring.is_some() {
-            builder.spec.set(settings::RING_ENGINES.name, is_on_disk.into());
+            plan.set(settings::RING_ENGINES.name, is_on_disk.into());
             let buffer_bytes = size_between(&mut rng, 8_000, 200_000);
-            builder.spec.set(settings::RING_BUFFER_BYTES.name, buffer_bytes);
+            plan.set(settings::RING_BUFFER_BYTES.name, buffer_bytes);
         } else {
             let knobs = &mut plan.knobs;
             knobs.engines = if is_on_disk { Engines::Disk } else { Engines::Memory };
@@ -121,15 +124,15 @@ impl Filling {
             knobs.operation_timeout = SimDuration::secs(8);
         }
         let segment_bytes = size_between(&mut rng, 256, MARGIN / 16);
-        builder.spec.set(settings::ENGINE_SEGMENT_BYTES.name, segment_bytes);
-        builder.spec.set(settings::ENGINE_NODE_BYTES.name, size_between(&mut rng, 64, 400));
-        builder.spec.set(settings::ROOM_MARGIN_BYTES.name, MARGIN);
-        builder.spec.set(settings::DISK_ROOM_LEFT.name, rng.in_range(MARGIN / 2..=2 * MARGIN));
-        builder.spec.set(settings::STEADY_CLIENT.name, READER.into());
-        builder.spec.set(settings::REPAIR_NEEDS_DAMAGE.name, 1);
-        builder.spec.set(settings::EXPECT_REST.name, 1);
+        plan.set(settings::ENGINE_SEGMENT_BYTES.name, segment_bytes);
+        plan.set(settings::ENGINE_NODE_BYTES.name, size_between(&mut rng, 64, 400));
+        plan.set(settings::ROOM_MARGIN_BYTES.name, MARGIN);
+        plan.set(settings::DISK_ROOM_LEFT.name, rng.in_range(MARGIN / 2..=2 * MARGIN));
+        plan.set(settings::STEADY_CLIENT.name, READER.into());
+        plan.set(settings::REPAIR_NEEDS_DAMAGE.name, 1);
+        plan.set(settings::EXPECT_REST.name, 1);
         if rng.chance(500_000) {
-            builder.spec.set(settings::ROOM_RACES.name, rng.in_range(5_000..=50_000));
+            plan.set(settings::ROOM_RACES.name, rng.in_range(5_000..=50_000));
         }
         let capacity = rng.in_range(8 * MARGIN..=14 * MARGIN);
         plan.sampled.push(format!("disks of {capacity} bytes"));

@@ -27,9 +27,4 @@ pub mod dsl {
     pub use sim_model::kit::dsl::{idle_client, s};
 }
 
-pub use disks::{OF_KV as KV_DISKS, OF_RING as RING_DISKS, OF_SHARDS as SHARD_DISKS};
-pub use replicas::{OF_KV as KV_REPLICAS, OF_RING as RING_REPLICAS};
-pub use ring::operations::SCENARIOS as RING_OPERATIONS;
-pub use shard::operations::SCENARIOS as CLUSTER_OPERATIONS;
 pub use sim_model::kit::{Episode, FaultDraw, FaultKind, FaultProfile, SystemShape};
-pub use swarm::mixed::{OF_KV as KV_MIXED, OF_SHARDS as SHARD_MIXED};

@@ -62,10 +62,10 @@ fn kv_swarm(builder: &mut PlanBuilder) -> Plan {
 fn ring_swarm(builder: &mut PlanBuilder) -> Plan {
     let rewrite_bytes = *builder.rng.pick(&[500, 2_000]);
     let servers = *builder.rng.pick(&[3, 3, 4]);
-    let plan = ring_plan(builder, servers, RingKnobs { rewrite_bytes, ..RingKnobs::default() });
-    builder.spec.set(settings::RING_ENGINES.name, *builder.rng.pick(&[0, 1, 1, 2]));
+    let mut plan = ring_plan(builder, servers, RingKnobs { rewrite_bytes, ..RingKnobs::default() });
+    plan.set(settings::RING_ENGINES.name, *builder.rng.pick(&[0, 1, 1, 2]));
     let buffer_bytes = size_between(&mut builder.rng, 2_000, 16_000);
-    builder.spec.set(settings::RING_BUFFER_BYTES.name, buffer_bytes);
+    plan.set(settings::RING_BUFFER_BYTES.name, buffer_bytes);
     tell(builder, plan, RING_STORIES)
 }
 
@@ -77,16 +77,16 @@ fn tell(builder: &mut PlanBuilder, mut plan: Plan, stories: &[ReplicaStory]) -> 
         lower(builder, &mut plan);
     }
     // These would refuse the values, or replace a snapshot before its transfer ends.
-    builder.spec.unset(settings::RING_OBJECT_BYTES.name);
-    builder.spec.unset(settings::STALE_SNAPSHOT_BYTES.name);
+    plan.unset(settings::RING_OBJECT_BYTES.name);
+    plan.unset(settings::STALE_SNAPSHOT_BYTES.name);
     let rng = &mut builder.rng;
-    builder.spec.set(settings::ENGINE_SEGMENT_BYTES.name, size_between(rng, 256, 2_000));
-    builder.spec.set(settings::ENGINE_NODE_BYTES.name, size_between(rng, 32, 400));
-    builder.spec.set(settings::REPAIR_NEEDS_DAMAGE.name, 1);
-    builder.spec.set(settings::EXPECT_REST.name, 1);
+    plan.set(settings::ENGINE_SEGMENT_BYTES.name, size_between(rng, 256, 2_000));
+    plan.set(settings::ENGINE_NODE_BYTES.name, size_between(rng, 32, 400));
+    plan.set(settings::REPAIR_NEEDS_DAMAGE.name, 1);
+    plan.set(settings::EXPECT_REST.name, 1);
     // As on a real node, a server also takes a checkpoint when it is idle, and must not stop.
-    builder.spec.set(settings::DISK_ROOM_LEFT.name, 0);
-    builder.spec.set(settings::ROOM_MARGIN_BYTES.name, 4 << 10);
+    plan.set(settings::DISK_ROOM_LEFT.name, 0);
+    plan.set(settings::ROOM_MARGIN_BYTES.name, 4 << 10);
     plan.sleep_millis(MILLIS + 500);
     story(builder, &mut plan);
     plan.act(Action::Heal).restart(Selector::All).await_clients();
@@ -123,7 +123,7 @@ fn crash_at_steps(builder: &mut PlanBuilder, plan: &mut Plan) {
     let rng = &mut builder.rng;
     add_waves(rng, plan);
     (plan.disk.keep, plan.disk.tear) = *rng.pick(&[(0, 1_000_000), (300_000, 600_000)]);
-    builder.spec.set(settings::WRITES_TEAR_EARLY.name, rng.below(2));
+    plan.set(settings::WRITES_TEAR_EARLY.name, rng.below(2));
     for at in (600..MILLIS).step_by(rng.in_range(80..=250) as usize) {
         let (effect, on, most) = *rng.pick(&[
             (Sync, "state", 3),
@@ -181,8 +181,8 @@ fn shrink_during_transfers(builder: &mut PlanBuilder, plan: &mut Plan) {
 /// Damages the records of the first server, whether or not it runs.
 fn flip_bits(builder: &mut PlanBuilder, plan: &mut Plan, at: SimDuration) {
     let rng = &mut builder.rng;
-    builder.spec.set(settings::DAMAGE_WHILE_SERVING.name, 1);
-    builder.spec.set(settings::DAMAGE_IS_UNREADABLE.name, rng.below(2));
+    plan.set(settings::DAMAGE_WHILE_SERVING.name, 1);
+    plan.set(settings::DAMAGE_IS_UNREADABLE.name, rng.below(2));
     for _ in 0..rng.in_range(1..=6) {
         let file = "state-".into();
         let offset = HEADERS + rng.below(12_000);
@@ -216,9 +216,9 @@ fn damage_engine(builder: &mut PlanBuilder, plan: &mut Plan) {
         Selector::All,
         ops.chain((0..60).map(|nth| get(&lasting(nth % 20)))).collect(),
     );
-    builder.spec.set(settings::RING_ENGINES.name, 1);
+    plan.set(settings::RING_ENGINES.name, 1);
     // A file that the node cannot open at all stays for the operator.
-    builder.spec.unset(settings::EXPECT_REST.name);
+    plan.unset(settings::EXPECT_REST.name);
     let who = Selector::s(1);
     let at = SimDuration::millis(rng.in_range(2_500..=6_000));
     let is_serving = rng.chance(600_000);
@@ -254,7 +254,7 @@ fn delay_objects(builder: &mut PlanBuilder, plan: &mut Plan) {
         return add_rule(plan, (others(), stale()), &[Replicate], (400_000, late));
     }
     add_turns(rng, plan, 1);
-    builder.spec.set(settings::RING_OFFERED_KEYS.name, 1);
+    plan.set(settings::RING_OFFERED_KEYS.name, 1);
     add_rule(plan, (others(), stale()), &[Replicate], (1_000_000, RuleAction::Drop));
     add_rule(plan, (others(), stale()), &[AntiEntropy], (*rng.pick(&[200_000, 400_000]), late));
 }

@@ -87,7 +87,7 @@ fn check_batch(batch: &[Pending], timeout: Duration, most: usize) -> Findings {
     let task = |Pending { nth, job, .. }: &Pending| Task {
         id: *nth,
         job: job.clone(),
-        spec: None,
+        plan: None,
         trace_file: None,
         watch: None,
     };
@@ -170,7 +170,7 @@ fn record(
         tasks.push(Task {
             id: 0,
             job: job.clone(),
-            spec: None,
+            plan: None,
             trace_file: Some(path),
             watch: None,
         });
@@ -202,7 +202,7 @@ mod tests {
                 bug: None,
                 disabled_checks: Vec::new(),
             },
-            spec: None,
+            plan: None,
             trace_file: None,
             watch: None,
         };

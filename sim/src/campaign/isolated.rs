@@ -4,7 +4,7 @@ use super::Job;
 use super::pool::silence_limit;
 use super::process::Process;
 use super::worker::{Task, TaskWatch, WorkerMessage};
-use crate::RunSpec;
+use crate::plan::Plan;
 use crate::runner::RunSummary;
 use labrpc::lock;
 use std::sync::Mutex;
@@ -19,13 +19,13 @@ pub(crate) struct IsolatedRuns(Mutex<Vec<IdleWorker>>);
 
 impl IsolatedRuns {
     /// `None` if the run hangs or crashes, or if no worker starts.
-    pub(crate) fn run(&self, spec: &RunSpec, limit: Duration) -> Option<RunSummary> {
+    pub(crate) fn run(&self, plan: &Plan, limit: Duration) -> Option<RunSummary> {
         let idle = lock(&self.0).pop();
         let (mut process, messages) = idle.or_else(start)?;
-        let job = Job::of(&spec.plan);
-        let spec = Some(spec.to_json());
+        let job = Job::of(&plan);
+        let plan = Some(plan.to_json());
         let watch = Some(TaskWatch { limit, width: 0, expects_crash: false });
-        process.send(&Task { id: 0, job, spec, trace_file: None, watch }).ok()?;
+        process.send(&Task { id: 0, job, plan, trace_file: None, watch }).ok()?;
         loop {
             let message = messages.recv_timeout(silence_limit(limit)).ok()??;
             if let WorkerMessage::Finished(_, summary) = message {

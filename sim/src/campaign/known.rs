@@ -106,7 +106,7 @@ impl KnownFailures {
     /// Sets a run aside for the first signature that matches, or else for a warning.
     pub fn set_aside(&mut self, nth: u64, job: &Job, violation: &Violation) -> Option<SetAside> {
         let failure = Signature::of(violation);
-        let is_set = |name: &str| job.spec(&self.suites).settings.contains_key(name);
+        let is_set = |name: &str| job.plan(&self.suites).settings.contains_key(name);
         let fits =
             |it: &Signature| it.matches(&failure) && it.setting.as_deref().is_none_or(is_set);
         let at = self.signatures.iter().position(fits).or_else(|| self.warning(job, violation))?;

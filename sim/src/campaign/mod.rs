@@ -50,7 +50,7 @@ pub use {
 pub(crate) use crate::signature::{ANY_CHECK, Signature};
 pub(crate) use brief_report::{ReportStyle, brief_text, detail_lines};
 pub(crate) use commands::{cargo_run, program_command};
-pub(crate) use hang::{HangLimits, record_last_run, run_spec_or_stop, run_watched};
+pub(crate) use hang::{HangLimits, record_last_run, run_watched};
 pub(crate) use interrupt::is_interrupted;
 pub(crate) use isolated::IsolatedRuns;
 pub(crate) use known::{AsideCounts, KnownRuns, SetAside, conclusion_with_known};

@@ -187,7 +187,7 @@ pub fn describe_crash(job: &Job, limit: Duration, screen: Screen) -> Option<Stri
     let (sender, messages) = channel();
     let mut process = Process::start(move |message| sender.send(message).is_ok()).ok()?;
     let watch = Some(TaskWatch { limit, width: screen.width, expects_crash: true });
-    process.send(&Task { id: 0, job: job.clone(), spec: None, trace_file: None, watch }).ok()?;
+    process.send(&Task { id: 0, job: job.clone(), plan: None, trace_file: None, watch }).ok()?;
     process.close();
     loop {
         if let WorkerMessage::Stuck { text, .. } = messages.recv_timeout(MIN_SILENCE).ok()?? {
@@ -313,7 +313,7 @@ impl Pool<'_> {
 
     /// Returns false if the worker has died. Its reader will report that.
     fn assign(&mut self, slot: usize, id: u64, job: Job) -> bool {
-        let task = Task { id, job, spec: None, trace_file: None, watch: self.watch() };
+        let task = Task { id, job, plan: None, trace_file: None, watch: self.watch() };
         let worker = &mut self.workers[slot];
         if worker.tasks.is_empty() {
             worker.since = Instant::now();

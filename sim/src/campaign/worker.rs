@@ -7,11 +7,11 @@ use super::diagnosis::ComparedTrace;
 use super::hang::{HangCause, HangLimits, WatchedRun};
 use super::interrupt::handle_interrupts;
 use super::{Job, StuckRun};
-use crate::RunSpec;
+use crate::plan::Plan;
 use crate::runner::Record;
 use crate::scenario::Suite;
 use serde::{Deserialize, Serialize};
-use sim_runner::run_spec;
+use sim_runner::run_plan;
 use std::io::{BufRead, Write};
 use std::time::Duration;
 use timeline::text::Screen;
@@ -27,9 +27,9 @@ pub(super) struct Task {
     pub id: u64,
     pub job: Job,
     /// The run as JSON, unless it is that of the seed. If it hangs, the worker ends without a
-    /// report. With a `RunSpec` here, this package would compile its own parser of plans.
+    /// report. With a `Plan` here, this package would compile its own parser of plans.
     #[serde(default)]
-    pub spec: Option<String>,
+    pub plan: Option<String>,
     /// Write the trace to this file.
     #[serde(default)]
     pub trace_file: Option<std::path::PathBuf>,
@@ -82,21 +82,21 @@ pub fn run_worker(suites: &[Suite]) -> bool {
         if announce(&prefix, task.id).is_err() {
             return false;
         }
-        let spec = task.spec.as_deref().map_or_else(|| Ok(task.job.spec(suites)), RunSpec::parse);
-        let Ok(spec) = spec else { return false };
+        let plan = task.plan.as_deref().map_or_else(|| Ok(task.job.plan(suites)), Plan::parse);
+        let Ok(plan) = plan else { return false };
         let suite = suites.iter().find(|suite| suite.name == task.job.suite);
         let system = &suite.expect("the parent knows the same suites").system;
         let records = task.trace_file.is_some() || task.watch.is_some_and(|it| it.expects_crash);
         let record = if records { Record::Everything } else { Record::Nothing };
         let report = match task.watch {
-            None => run_spec(system, &spec, record),
+            None => run_plan(system, &plan, record),
             Some(TaskWatch { limit, width, expects_crash }) => {
                 let limits = HangLimits::of(limit, system.options().has_short_steps);
                 let limits = HangLimits { reports_crash: expects_crash, on_progress, ..limits };
-                let run = WatchedRun { system, spec: &spec, limits };
+                let run = WatchedRun { system, plan: &plan, limits };
                 match run.execute(record) {
                     Ok(report) => report,
-                    Err(_) if task.spec.is_some() => return false,
+                    Err(_) if task.plan.is_some() => return false,
                     Err(stopped) => {
                         // The repetition writes the same to standard error again.
                         _ = announce(&prefix, task.id);

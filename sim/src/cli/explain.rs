@@ -58,8 +58,7 @@ pub fn explain(suites: &[Suite], args: &ExplainArgs) -> Result<u8, Usage> {
     if std::io::stderr().is_terminal() {
         userio::errln!("Forking the run up to {} times...\n", args.forks);
     }
-    let explanation = match explain::explain_spec(&run.suite.system, &run.spec, &timeline, options)
-    {
+    let explanation = match explain::explain(&run.suite.system, &run.plan, &timeline, options) {
         Ok(explanation) => explanation,
         Err(error) => {
             userio::errln!("error: {error}");

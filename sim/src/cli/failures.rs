@@ -3,13 +3,13 @@
 
 use super::terminal::plain_screen;
 use super::{program, show};
-use crate::RunSpec;
 use crate::campaign::layout::{self, joined, labelled};
 use crate::campaign::{
     self, CampaignSummary, Finding, Job, ReportStyle, RunCommands, Signature, detail_lines,
     excerpt_of, format_count, heading, is_interrupted, run_watched,
 };
 use crate::oracle::Violation;
+use crate::plan::Plan;
 use crate::runner::{Record, RunReport};
 use crate::scenario::Suite;
 use crate::shrink::{self, Size, runner_of_command};
@@ -143,20 +143,19 @@ impl FailureStore<'_> {
     /// Repeats a run with a recording, saves it, and returns its report.
     fn examine(&self, commands: &RunCommands, job: &Job, found: &Finding) -> String {
         let (suite, _) = job.find(self.suites).expect("the campaign ran this job");
-        let record = |spec: &RunSpec| {
-            run_watched(&suite.system, spec, Record::Everything, None, self.timeout)
-        };
-        let spec = job.spec(self.suites);
-        let run = record(&spec);
+        let record =
+            |plan: &Plan| run_watched(&suite.system, plan, Record::Everything, None, self.timeout);
+        let plan = job.plan(self.suites);
+        let run = record(&plan);
         let mut style = self.style;
         let mut lines = Vec::new();
         // Unwritten code leaves nothing to debug.
         if let Some(root) = self.root.filter(|_| !is_interrupted() && !found.is_not_written()) {
-            match self.save(root, (suite, &spec), run.as_ref()) {
+            match self.save(root, (suite, &plan), run.as_ref()) {
                 Ok(directory) => {
                     lines.push(layout::command("Page", &how_to_open(&directory.join("run.html"))));
-                    let shrunk = RunSpec::parse(&read(&directory.join(SHRUNK_FILE))).ok();
-                    if shrunk.as_ref().is_some_and(|it| has_same_parts(it, &spec)) {
+                    let shrunk = Plan::parse(&read(&directory.join(SHRUNK_FILE))).ok();
+                    if shrunk.as_ref().is_some_and(|it| has_same_parts(it, &plan)) {
                         lines.push(layout::command("Shrink", &commands.of("shrink")));
                     } else if let Some((shrunk, run)) =
                         shrunk.and_then(|it| record(&it).map(|run| (it, run)))
@@ -261,7 +260,7 @@ impl FailureStore<'_> {
     fn save(
         &self,
         root: &Path,
-        (suite, spec): (&Suite, &RunSpec),
+        (suite, plan): (&Suite, &Plan),
         report: Option<&RunReport>,
     ) -> io::Result<PathBuf> {
         let Some((report, violation)) = report.and_then(|it| Some((it, it.violation()?))) else {
@@ -275,7 +274,7 @@ impl FailureStore<'_> {
             let directory =
                 root.join(if copy == 1 { name.clone() } else { format!("{name}-{copy}") });
             let read = |file| read(&directory.join(file));
-            let has_plan = RunSpec::parse(&read(PLAN_FILE)).is_ok_and(|saved| saved == *spec);
+            let has_plan = Plan::parse(&read(PLAN_FILE)).is_ok_and(|saved| saved == *plan);
             if has_plan && read(STORY_FILE).ends_with(&digest_line(report)) {
                 return Ok(directory);
             }
@@ -283,7 +282,7 @@ impl FailureStore<'_> {
             match (!is_full).then(|| fs::create_dir(&directory)) {
                 Some(Ok(())) => {
                     return self
-                        .fill(&directory, suite, spec, report, violation)
+                        .fill(&directory, suite, plan, report, violation)
                         .map(|()| directory);
                 }
                 Some(Err(error)) if error.kind() != io::ErrorKind::AlreadyExists => {
@@ -299,19 +298,19 @@ impl FailureStore<'_> {
         &self,
         directory: &Path,
         suite: &Suite,
-        spec: &RunSpec,
+        plan: &Plan,
         report: &RunReport,
         violation: &Violation,
     ) -> io::Result<()> {
         let write = |file, text: String| userio::write_file(directory.join(file), text);
         let commands = RunCommands::new(&program(), &directory.display().to_string());
         let timeline = report.timeline();
-        write(PLAN_FILE, spec.to_json())?;
+        write(PLAN_FILE, plan.to_json())?;
         // The page can travel without its directory, so its commands name the seed.
-        let by_seed = RunCommands::of_job(&program(), &Job::of(&spec.plan)).for_page(&timeline);
+        let by_seed = RunCommands::of_job(&program(), &Job::of(&plan)).for_page(&timeline);
         let page = RunPage { commands: by_seed, ..RunPage::of(&timeline) };
         write("run.html", page.to_html_with(excerpt_of(&timeline).as_ref()))?;
-        if crate::runner::missing_history(&*suite.system, &report.history).is_none() {
+        if crate::runner::missing_history(&suite.system, &report.history).is_none() {
             write("history.jsonl", sim_runner::history_of(report).to_lines())?;
         }
         let options = shrink::Options {
@@ -321,13 +320,13 @@ impl FailureStore<'_> {
             hang_after: self.timeout,
             quiet: true,
         };
-        if let Ok(mut runner) = runner_of_command(&suite.system, spec, options) {
-            write(SHRUNK_FILE, shrink::shrink_spec(spec, &mut runner).to_json())?;
+        if let Ok(mut runner) = runner_of_command(&suite.system, plan, options) {
+            write(SHRUNK_FILE, shrink::shrink(plan, &mut runner).to_json())?;
         }
         let found = Finding::Violation(Box::new(violation.clone()));
         let story = ReportStyle::LONG.report(
             &commands,
-            (&Job::of(&spec.plan), &found),
+            (&Job::of(&plan), &found),
             Some(report),
             Screen::PLAIN,
         );
@@ -340,14 +339,14 @@ fn read(file: &Path) -> String {
 }
 
 /// A slow system may not finish a single smaller run in [`SHRINK_TIME`].
-fn has_same_parts(shrunk: &RunSpec, original: &RunSpec) -> bool {
-    Size::of(&shrunk.plan) == Size::of(&original.plan)
+fn has_same_parts(shrunk: &Plan, original: &Plan) -> bool {
+    Size::of(&shrunk) == Size::of(&original)
         && (&shrunk.operators, &shrunk.lock_delays) == (&original.operators, &original.lock_delays)
 }
 
 /// `faults` are those of the run, because a plan also has faults in its steps.
-fn smaller_lines(shrunk: &RunSpec, faults: FaultCounts) -> Vec<String> {
-    let Size { ops, steps, .. } = Size::of(&shrunk.plan);
+fn smaller_lines(shrunk: &Plan, faults: FaultCounts) -> Vec<String> {
+    let Size { ops, steps, .. } = Size::of(&shrunk);
     let ops = format_count(ops, "operation");
     let steps = format_count(steps, "step");
     let text =

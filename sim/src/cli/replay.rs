@@ -107,7 +107,7 @@ pub fn replay(suites: &[Suite], args: &ReplayArgs) -> Result<u8, Usage> {
     };
     present(args, &run, || Cow::Owned(report.timeline()), verdict)?;
     if let Some(path) = &args.history {
-        if let Some(why) = missing_history(&*run.suite.system, &report.history) {
+        if let Some(why) = missing_history(&run.suite.system, &report.history) {
             return Err(Usage(format!("cannot write a history of `{}`: {why}", report.scenario)));
         }
         write(path, sim_runner::history_of(&report).to_lines())?;
@@ -186,7 +186,7 @@ fn verdict(
     style: ReportStyle,
 ) -> String {
     let failure = report.violation().map(|violation| {
-        let job = Job::of(&run.spec.plan);
+        let job = Job::of(&run.plan);
         let found = Finding::Violation(Box::new(violation.clone()));
         let text = style.report(&run.commands, (&job, &found), events, plain_screen());
         let excuse = run.suite.system.excuse(&job.scenario, violation);
@@ -232,7 +232,7 @@ fn escape_controls(json: &str) -> String {
 }
 
 fn summary(suite: &Suite, report: &RunReport) -> String {
-    let unit = commit_unit(&*suite.system);
+    let unit = commit_unit(&suite.system);
     let committed = match (report.commits, unit) {
         (_, None) => String::new(),
         (1, Some("entries committed")) => "1 entry committed, ".into(),

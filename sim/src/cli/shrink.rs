@@ -3,7 +3,6 @@
 use super::source::{ChosenRun, SourceArgs, plan_file};
 use super::terminal::plain_screen;
 use super::{INCONCLUSIVE, OK, Usage, VIOLATION, program, show};
-use crate::RunSpec;
 use crate::campaign::{
     Finding, Job, ReportStyle, RunCommands, format_count, record_last_run, run_watched,
 };
@@ -11,7 +10,7 @@ use crate::oracle::Violation;
 use crate::plan::Plan;
 use crate::runner::Record;
 use crate::scenario::Suite;
-use crate::shrink::{Options, ShrinkError, Size, runner_of_command, shrink_spec};
+use crate::shrink::{Options, ShrinkError, Size, runner_of_command, shrink};
 use labrpc::sim::SimDuration;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -50,10 +49,9 @@ fn time(text: &str) -> Result<Duration, String> {
 }
 
 pub fn shrink(suites: &[Suite], args: &ShrinkArgs) -> Result<u8, Usage> {
-    let ChosenRun { suite, mut spec, timeout, commands } =
+    let ChosenRun { suite, mut plan, timeout, commands } =
         args.source.choose(suites, &args.what)?;
-    spec.plan_mut().schedule = args.schedule_seed.unwrap_or(spec.plan.schedule);
-    let plan = spec.plan.clone();
+    plan.schedule = args.schedule_seed.unwrap_or(plan.schedule);
     let out = args.out.clone().unwrap_or_else(|| default_output(args, &plan));
     if out.exists() {
         return Err(Usage(format!(
@@ -68,14 +66,14 @@ pub fn shrink(suites: &[Suite], args: &ShrinkArgs) -> Result<u8, Usage> {
         )));
     }
     let options = options(args, timeout)?;
-    if let Err(stuck) = record_last_run(&suite.system, &spec, timeout) {
+    if let Err(stuck) = record_last_run(&suite.system, &plan, timeout) {
         show(stuck.report(&commands, Some(plain_screen())));
         show("\nOnly a run that violates a check can be shrunk.\n");
         return Ok(INCONCLUSIVE);
     }
     let started = Instant::now();
     let mut runner =
-        runner_of_command(&suite.system, &spec, options).map_err(|error| match error {
+        runner_of_command(&suite.system, &plan, options).map_err(|error| match error {
             ShrinkError::Passes => {
                 Usage(format!("`{}` passes, so there is nothing to shrink", plan_name(args, &plan)))
             }
@@ -85,7 +83,7 @@ pub fn shrink(suites: &[Suite], args: &ShrinkArgs) -> Result<u8, Usage> {
             }
         })?;
     let violation = runner.violation().clone();
-    let least = shrink_spec(&spec, &mut runner);
+    let least = shrink(&plan, &mut runner);
     runner.finish_progress();
     write_new(&out, &least.to_json())?;
     let seconds = started.elapsed().as_secs_f64();
@@ -100,7 +98,7 @@ pub fn shrink(suites: &[Suite], args: &ShrinkArgs) -> Result<u8, Usage> {
     confirm(
         suite,
         &super::suggest::check_names(suites),
-        &ShrunkFile { out: &out, before: &spec, violation: &violation, timeout, taken, early_end },
+        &ShrunkFile { out: &out, before: &plan, violation: &violation, timeout, taken, early_end },
     )
 }
 
@@ -142,7 +140,7 @@ fn write_new(path: &Path, text: &str) -> Result<(), Usage> {
 /// The file with the smaller plan, and the search that found the plan.
 struct ShrunkFile<'a> {
     out: &'a Path,
-    before: &'a RunSpec,
+    before: &'a Plan,
     violation: &'a Violation,
     timeout: Duration,
     /// The number of runs and the duration, as text.
@@ -151,15 +149,15 @@ struct ShrunkFile<'a> {
     early_end: Option<&'static str>,
 }
 
-fn describe_size(spec: &RunSpec) -> String {
-    let mut size = Size::of(&spec.plan).to_string();
-    if !spec.lock_delays.is_empty() {
-        size += &format!(", delays at {}", format_count(spec.lock_delays.len(), "lock"));
+fn describe_size(plan: &Plan) -> String {
+    let mut size = Size::of(&plan).to_string();
+    if !plan.lock_delays.is_empty() {
+        size += &format!(", delays at {}", format_count(plan.lock_delays.len(), "lock"));
     }
-    match spec.operators.iter().map(|operator| operator.commands.len()).sum::<usize>() {
+    match plan.operators.iter().map(|operator| operator.commands.len()).sum::<usize>() {
         0 => size,
         commands => {
-            let operators = format_count(spec.operators.len(), "operator");
+            let operators = format_count(plan.operators.len(), "operator");
             format!("{size}, {operators} with {}", format_count(commands, "command"))
         }
     }
@@ -171,9 +169,9 @@ fn confirm(suite: &Suite, checks: &[&str], written: &ShrunkFile<'_>) -> Result<u
     let name = written.out.display();
     let text = userio::text::read(written.out, super::source::PLAN_LIMITS)
         .map_err(|error| Usage(format!("cannot read `{name}`: {error}")))?;
-    let spec = RunSpec::parse(&text).and_then(|spec| spec.check(checks).map(|()| spec));
-    let spec = spec.map_err(|error| Usage(format!("`{name}`: {error}")))?;
-    let run = |record| run_watched(&suite.system, &spec, record, None, written.timeout);
+    let plan = Plan::from_json_with(&text, checks);
+    let plan = plan.map_err(|error| Usage(format!("`{name}`: {error}")))?;
+    let run = |record| run_watched(&suite.system, &plan, record, None, written.timeout);
     let (Some(first), Some(second)) = (run(Record::Nothing), run(Record::Everything)) else {
         show(format_args!(
             "HUNG  a run of the plan in {name} did not end within {:?}\n",
@@ -194,7 +192,7 @@ fn confirm(suite: &Suite, checks: &[&str], written: &ShrunkFile<'_>) -> Result<u
         return Ok(VIOLATION);
     };
     let before = describe_size(written.before);
-    let after = describe_size(&spec);
+    let after = describe_size(&plan);
     show(format_args!("from  {before}\nto    {after}\nin    {}, to {name}\n\n", written.taken));
     if let Some(advice) = written.early_end {
         show("The search stopped early, so the plan may not be minimal.\n");
@@ -202,7 +200,7 @@ fn confirm(suite: &Suite, checks: &[&str], written: &ShrunkFile<'_>) -> Result<u
     } else if before == after {
         show("The search found nothing that it could remove from this plan.\n\n");
     }
-    let job = Job::of(&spec.plan);
+    let job = Job::of(&plan);
     let again = RunCommands::new(&program(), &name.to_string());
     show(format_args!(
         "{}\n",

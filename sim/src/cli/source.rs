@@ -3,8 +3,8 @@
 use super::failures::PLAN_FILE;
 use super::terminal::plain_screen;
 use super::{INCONCLUSIVE, Usage, program, show, suggest};
-use crate::RunSpec;
 use crate::campaign::{RunCommands, StuckRun, record_last_run};
+use crate::plan::Plan;
 use crate::runner::RunReport;
 use crate::scenario::Suite;
 use std::path::{Path, PathBuf};
@@ -37,20 +37,21 @@ pub struct SourceArgs {
 /// A valid plan with its suite.
 pub struct ChosenRun<'a> {
     pub suite: &'a Suite,
-    pub spec: RunSpec,
+    pub plan: Plan,
     pub commands: RunCommands,
     pub timeout: Duration,
 }
 
 impl SourceArgs {
     pub fn choose<'a>(&self, suites: &'a [Suite], what: &str) -> Result<ChosenRun<'a>, Usage> {
-        let (suite, mut spec) = find(suites, what, self.seed, self.bug.as_deref())?;
+        let (suite, mut plan) = find(suites, what, self.seed, self.bug.as_deref())?;
         self.disabled_checks.iter().try_for_each(|name| suggest::require_check(suites, name))?;
-        spec.plan_mut().disabled_checks.extend(self.disabled_checks.clone());
-        let seed = plan_file(what).is_none().then_some(spec.plan.seed);
+        plan.disabled_checks.extend(self.disabled_checks.clone());
+        let seed = plan_file(what).is_none().then_some(plan.seed);
         // A file was checked when it was read.
         if seed.is_some() || self.bug.is_some() || !self.disabled_checks.is_empty() {
-            spec.check(&suggest::check_names(suites)).map_err(|error| Usage(error.to_string()))?;
+            plan.check_with(&suggest::check_names(suites))
+                .map_err(|error| Usage(error.to_string()))?;
         }
         let commands = RunCommands::new(&program(), what).with_options(
             seed,
@@ -59,7 +60,7 @@ impl SourceArgs {
         );
         Ok(ChosenRun {
             suite,
-            spec,
+            plan,
             commands,
             timeout: Duration::from_secs(self.hang_after.max(1)),
         })
@@ -79,7 +80,7 @@ impl SourceArgs {
 impl ChosenRun<'_> {
     /// Executes and records the run. After an error, the command reports it and ends.
     pub fn record(&self) -> Result<RunReport, Box<StuckRun>> {
-        record_last_run(&self.suite.system, &self.spec, self.timeout)
+        record_last_run(&self.suite.system, &self.plan, self.timeout)
     }
 
     /// Reports that the run hangs. Returns the exit code.
@@ -106,16 +107,15 @@ pub(super) fn find<'a>(
     what: &str,
     seed: Option<u64>,
     bug: Option<&str>,
-) -> Result<(&'a Suite, RunSpec), Usage> {
+) -> Result<(&'a Suite, Plan), Usage> {
     if let Some(file) = plan_file(what) {
         if seed.is_some() {
             return Err(Usage(format!("`{what}` is a plan with its own seed; leave out --seed")));
         }
-        let (suite, mut spec) = read_plan(suites, &file.to_string_lossy())?;
-        let plan = spec.plan_mut();
+        let (suite, mut plan) = read_plan(suites, &file.to_string_lossy())?;
         plan.bug = bug.map(String::from).or(plan.bug.take());
         plan.bug.iter().try_for_each(|bug| suggest::require_bug(suites, &[suite], bug))?;
-        return Ok((suite, spec));
+        return Ok((suite, plan));
     }
     let find = |suite: &'a Suite| suite.scenario(what).map(|scenario| (suite, scenario));
     let Some((suite, scenario)) = suites.iter().find_map(find) else {
@@ -125,40 +125,38 @@ pub(super) fn find<'a>(
     };
     bug.iter().try_for_each(|bug| suggest::require_bug(suites, &[suite], bug))?;
     super::build(suite)?;
-    Ok((suite, suite.spec(scenario, seed.unwrap_or(0), bug)))
+    Ok((suite, suite.plan(scenario, seed.unwrap_or(0), bug)))
 }
 
 /// Reads a plan, and finds the suite that it is for. The name of its scenario is only a label.
-fn read_plan<'a>(suites: &'a [Suite], file: &str) -> Result<(&'a Suite, RunSpec), Usage> {
+fn read_plan<'a>(suites: &'a [Suite], file: &str) -> Result<(&'a Suite, Plan), Usage> {
     let text = text::read(file, PLAN_LIMITS)
         .map_err(|error| Usage(format!("cannot read `{file}`: {error}")))?;
     if timeline::lines::most_values(&text) > MAX_PLAN_VALUES {
         return Err(Usage(format!("`{file}` exceeds the limit of {MAX_PLAN_VALUES} values")));
     }
     let invalid = |error| Usage(format!("`{file}`: {error}"));
-    let mut spec = RunSpec::parse(&text).map_err(invalid)?;
-    let plan = &spec.plan;
+    let mut plan = Plan::parse(&text).map_err(invalid)?;
     let has_guest = |it: &Suite| it.system.module().is_some() || it.system.program().is_some();
-    if spec.module.is_some() && !suites.iter().any(has_guest) {
+    if plan.module.is_some() && !suites.iter().any(has_guest) {
         let advice = "name the program with --go DIR or --bin FILE";
         return Err(Usage(format!("`{file}` is the plan of a module for WASI; {advice}")));
     }
     // Only a plan that disables checks needs their names.
     let names = (!plan.disabled_checks.is_empty()).then(|| suggest::check_names(suites));
-    spec.check(&names.unwrap_or_default()).map_err(invalid)?;
+    plan.check_with(&names.unwrap_or_default()).map_err(invalid)?;
     let suite = suites.iter().find(|suite| suite.name == plan.suite).ok_or_else(|| {
         suggest::unknown_name("suite", &plan.suite, suites.iter().map(|suite| suite.name))
     })?;
-    let fit = suite.check_fit(&spec.to_plan()).and_then(|()| spec.check_procedures(&*suite.system));
-    fit.map_err(|why| Usage(format!("`{file}`: {why}")))?;
+    suite.check_fit(&plan).map_err(|why| Usage(format!("`{file}`: {why}")))?;
     super::build(suite)?;
     let module = suite.system.module();
-    if let Some((old, new)) = spec.module.as_deref().zip(module).filter(|(old, new)| old != new) {
+    if let Some((old, new)) = plan.module.as_deref().zip(module).filter(|(old, new)| old != new) {
         let old = old.escape_debug();
         userio::errln!("note: the plan is for the module {old}, not {new}, so its run may differ");
     }
-    spec.module = module.map(String::from);
-    Ok((suite, spec))
+    plan.module = module.map(String::from);
+    Ok((suite, plan))
 }
 
 /// Refuses an output file that would replace the plan or the events that `input` names.

@@ -66,7 +66,7 @@ pub fn view(suites: &[Suite], args: &ViewArgs) -> Result<u8, Usage> {
     let out = output(args)?;
     let files = &mut EventFiles::default();
     let first = input(suites, &args.what, &args.source, files)?;
-    let seed = if let ViewInput::Run(run) = &first { Some(run.spec.plan.seed) } else { None };
+    let seed = if let ViewInput::Run(run) = &first { Some(run.plan.seed) } else { None };
     let second = second_input(suites, args, seed, files)?;
     let commands = if let ViewInput::Run(run) = &first { Some(run.commands.clone()) } else { None };
     let mut code = OK;
@@ -132,8 +132,8 @@ fn second_input<'a>(
         )
         .map(Some),
         Some(None) => match input(suites, &args.what, &args.source, files)? {
-            ViewInput::Run(mut run) if run.spec.plan.bug.is_some() => {
-                run.spec.plan_mut().bug = None;
+            ViewInput::Run(mut run) if run.plan.bug.is_some() => {
+                run.plan.bug = None;
                 Ok(Some(ViewInput::Run(run)))
             }
             _ => {

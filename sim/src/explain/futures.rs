@@ -1,10 +1,10 @@
 //! Runs forks of one plan on several threads, and counts how they end.
 
 use super::{ExplainError, ExplainOptions, shared_prefix};
-use crate::RunSpec;
 use crate::campaign::{parallel_map, run_watched};
+use crate::plan::Plan;
 use crate::runner::{Record, RunFork, RunReport};
-use crate::system::SystemUnderTest;
+use crate::system::System;
 use labrpc::sim::SimDuration;
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,9 +27,9 @@ const FAILS: u8 = 2;
 const REPEATS: u8 = 3;
 
 pub struct Futures<'a> {
-    system: &'a Arc<dyn SystemUnderTest>,
+    system: &'a System,
     /// Its time limit is the horizon.
-    spec: RunSpec,
+    plan: Plan,
     check: &'a str,
     /// The digest of the original run.
     digest: u64,
@@ -42,23 +42,23 @@ pub struct Futures<'a> {
 impl<'a> Futures<'a> {
     /// Repeats the run of the plan, which must violate `check`.
     pub fn new(
-        system: &'a Arc<dyn SystemUnderTest>,
-        spec: &RunSpec,
+        system: &'a System,
+        plan: &Plan,
         check: &'a str,
         options: ExplainOptions,
     ) -> Result<Futures<'a>, ExplainError> {
-        let run = run_watched(system, spec, Record::Nothing, None, options.hang_after)
+        let run = run_watched(system, plan, Record::Nothing, None, options.hang_after)
             .ok_or(ExplainError::Hung)?;
         if run.violation().is_none_or(|violation| violation.check != check) {
             return Err(ExplainError::Nondeterministic);
         }
-        let mut spec = spec.clone();
+        let mut plan = plan.clone();
         // Some checks, such as that of linearizability, only judge a run that reaches its end.
         if check != OUT_OF_TIME && !run.is_complete {
             let horizon = SimDuration(Duration::from_nanos(run.virtual_nanos) * 5 / 4 + SLACK);
-            spec.plan_mut().limits.time = spec.plan.limits.time.min(horizon);
+            plan.limits.time = plan.limits.time.min(horizon);
         }
-        Ok(Futures { system, spec, check, digest: run.digest, options, count: 0, repeated: false })
+        Ok(Futures { system, plan, check, digest: run.digest, options, count: 0, repeated: false })
     }
 
     /// Whether a fork since the last call was the original run again.
@@ -67,7 +67,7 @@ impl<'a> Futures<'a> {
     }
 
     pub fn horizon(&self) -> u64 {
-        self.spec.plan.limits.time.nanos()
+        self.plan.limits.time.nanos()
     }
 
     /// The number of forks that the budget still allows.
@@ -92,7 +92,7 @@ impl<'a> Futures<'a> {
     }
 
     fn share_past(&self, forks: &[RunFork]) -> Vec<Option<u8>> {
-        shared_prefix::run(self.system, &self.spec, forks, self.options, self.judge())
+        shared_prefix::run(self.system, &self.plan, forks, self.options, self.judge())
     }
 
     /// How each fork ends. One whose end is not `known` runs from the start.
@@ -102,7 +102,7 @@ impl<'a> Futures<'a> {
         let end = |&(fork, known): &(RunFork, Option<u8>)| {
             let from_start = || {
                 let limit = self.options.hang_after;
-                let run = run_watched(self.system, &self.spec, Record::Nothing, Some(fork), limit);
+                let run = run_watched(self.system, &self.plan, Record::Nothing, Some(fork), limit);
                 run.as_ref().map(self.judge())
             };
             known.or_else(from_start).ok_or(ExplainError::Hung)

@@ -15,10 +15,9 @@ pub(crate) mod shared_prefix;
 pub use report::explanation_text;
 
 use self::futures::Futures;
-use crate::RunSpec;
 use crate::plan::Plan;
 use crate::runner::RunFork;
-use crate::system::SystemUnderTest;
+use crate::system::System;
 use labrpc::sim::Fork;
 use std::sync::Arc;
 use std::time::Duration;
@@ -57,22 +56,13 @@ pub enum ExplainError {
 /// # Errors
 /// [`ExplainError`].
 pub fn explain(
-    system: &Arc<dyn SystemUnderTest>,
+    system: &System,
     plan: &Plan,
     timeline: &Timeline,
     options: ExplainOptions,
 ) -> Result<Explanation, ExplainError> {
-    explain_spec(system, &plan.into(), timeline, options)
-}
-
-pub(crate) fn explain_spec(
-    system: &Arc<dyn SystemUnderTest>,
-    spec: &RunSpec,
-    timeline: &Timeline,
-    options: ExplainOptions,
-) -> Result<Explanation, ExplainError> {
     let violation = timeline.violation.as_ref().ok_or(ExplainError::Passes)?;
-    let mut futures = Futures::new(system, spec, &violation.check, options)?;
+    let mut futures = Futures::new(system, plan, &violation.check, options)?;
     let event = timeline.number(violation.event);
     let mut curve = |name, redraws_plan| {
         let mut sample = |after, numbers: std::ops::Range<usize>| {

@@ -8,10 +8,10 @@
 #![allow(unsafe_code, reason = "no safe function copies a process")]
 
 use super::ExplainOptions;
-use crate::RunSpec;
 use crate::campaign::HangLimits;
+use crate::plan::Plan;
 use crate::runner::{RunFork, RunReport};
-use crate::system::SystemUnderTest;
+use crate::system::System;
 use labrpc::sim::Fork;
 use sim_runner::run_chosen_fork_here;
 use std::collections::VecDeque;
@@ -29,8 +29,8 @@ const NO_ANSWER: u8 = u8::MAX;
 /// `judge` says about each, a number below 50. `None`: that fork did not run to its end, or this
 /// process has several threads.
 pub fn run(
-    system: &Arc<dyn SystemUnderTest>,
-    spec: &RunSpec,
+    system: &System,
+    plan: &Plan,
     forks: &[RunFork],
     options: ExplainOptions,
     judge: impl FnOnce(&RunReport) -> u8 + Send + 'static,
@@ -40,12 +40,12 @@ pub fn run(
     // Nothing watches a copy. One that takes this long may hang, and so may the next ones.
     let hang_after = HangLimits::of(options.hang_after, system.options().has_short_steps).step();
     let system = system.clone();
-    let spec = spec.clone();
+    let plan = plan.clone();
     let answers = output_of_child(move |mut pipe| {
         end_after(options.hang_after.saturating_mul(futures.len() as u32 + 1));
         let options = ExplainOptions { hang_after, ..options };
         let choose = Box::new(move || copy_for_each(&futures, options, &mut pipe));
-        ANSWERED + i32::from(judge(&run_chosen_fork_here(&system, &spec, first, choose)))
+        ANSWERED + i32::from(judge(&run_chosen_fork_here(&system, &plan, first, choose)))
     });
     let answer = |nth| answers.as_ref()?.get(nth).copied().filter(|it| *it != NO_ANSWER);
     (0..forks.len()).map(answer).collect()

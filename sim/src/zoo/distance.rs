@@ -3,12 +3,12 @@
 //! The run without the bug shows the first event that the bug changes. The measurement counts the
 //! causal steps between this event and the point of no return.
 
-use crate::RunSpec;
-use crate::explain::{ExplainError, ExplainOptions, explain_spec};
+use crate::explain::{ExplainError, ExplainOptions, explain};
+use crate::plan::Plan;
 use crate::runner::Record;
 use crate::scenario::Suite;
 use crate::system::BugInfo;
-use sim_runner::run_spec;
+use sim_runner::run_plan;
 use std::fmt;
 use timeline::Causality;
 
@@ -30,20 +30,20 @@ pub fn jump_distance(suite: &Suite, bug: &BugInfo, options: ExplainOptions) -> J
     let Some(scenario) = bug.directed.and_then(|(scenario, _)| suite.scenario(scenario)) else {
         return JumpDistance::NotMeasured;
     };
-    let spec = suite.spec(scenario, 0, Some(bug.name));
-    measure(suite, &spec, options).unwrap_or(JumpDistance::NotMeasured)
+    let plan = suite.plan(scenario, 0, Some(bug.name));
+    measure(suite, &plan, options).unwrap_or(JumpDistance::NotMeasured)
 }
 
 fn measure(
     suite: &Suite,
-    spec: &RunSpec,
+    plan: &Plan,
     options: ExplainOptions,
 ) -> Result<JumpDistance, ExplainError> {
-    let record = |spec: &RunSpec| run_spec(&suite.system, spec, Record::Everything).timeline();
-    let mut without_bug = spec.clone();
-    without_bug.plan_mut().bug = None;
-    let (run, correct) = (record(spec), record(&without_bug));
-    let explanation = explain_spec(&suite.system, spec, &run, options)?;
+    let record = |plan: &Plan| run_plan(&suite.system, plan, Record::Everything).timeline();
+    let mut without_bug = plan.clone();
+    without_bug.bug = None;
+    let (run, correct) = (record(plan), record(&without_bug));
+    let explanation = explain(&suite.system, plan, &run, options)?;
     let Some(jump) = explanation.largest_jump().and_then(|it| run.position(it.after.event)) else {
         return Ok(JumpDistance::NoJump);
     };

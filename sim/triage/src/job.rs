@@ -1,7 +1,6 @@
 //! The name of a run.
 
 use serde::{Deserialize, Serialize};
-use sim_model::RunSpec;
 use sim_model::kit::{Scenario, Suite};
 use sim_model::plan::Plan;
 
@@ -45,14 +44,9 @@ impl Job {
     /// # Panics
     /// If the suites have no such scenario.
     pub fn plan(&self, suites: &[Suite]) -> Plan {
-        self.spec(suites).into_plan()
-    }
-
-    #[doc(hidden)]
-    pub fn spec(&self, suites: &[Suite]) -> RunSpec {
         let (suite, scenario) = self.find(suites).expect("the suites have the scenario of the job");
-        let mut spec = suite.spec(scenario, self.seed, self.bug.as_deref());
-        spec.plan_mut().disabled_checks = self.disabled_checks.clone();
-        spec
+        let mut plan = suite.plan(scenario, self.seed, self.bug.as_deref());
+        plan.disabled_checks = self.disabled_checks.clone();
+        plan
     }
 }

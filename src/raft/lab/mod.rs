@@ -179,8 +179,6 @@ impl SystemUnderTest for ShardlabRaft {
         options
     }
 
-    sim_model::released_option_methods!(SystemUnderTest);
-
     fn bugs(&self) -> Vec<BugInfo> {
         [Bug::cards(&bugs()), crate::bugs::cards("raft")].concat()
     }

@@ -8,7 +8,7 @@ use shardlab::shardmaster::{ShardId, shard_of};
 use sim::plan::{Knobs, Plan};
 use sim::runner::{Record, RunOutcome, RunReport, run_plan};
 use sim::scenario::shard::{self, MOVES_AT, one_move};
-use sim::system::SystemUnderTest;
+use sim::system::System;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use std::time::Duration;
 pub const ROUND_TRIP: Duration = Duration::from_millis(2);
 
 fn run(plan: &Plan) -> RunReport {
-    let system: Arc<dyn SystemUnderTest> = Arc::new(SimAdapter(ShardlabShards));
+    let system = System::Raft(Arc::new(SimAdapter(ShardlabShards)));
     assert_eq!(plan.check(), Ok(()));
     let report = run_plan(&system, plan, Record::Nothing);
     assert_eq!(report.outcome, RunOutcome::Ok, "{}", plan.scenario);

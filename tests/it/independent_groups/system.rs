@@ -9,7 +9,7 @@ use labrpc::{Direction, Env, Kind, NodeId};
 use sim::system::kv::KvSystem;
 use sim::system::{
     Booted, BugInfo, Capabilities, DiskTracker, MessageClass, MessageSummary, PeerSetup, Recovered,
-    SystemUnderTest,
+    System, SystemOptions, SystemUnderTest,
 };
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,8 +38,8 @@ pub struct Groups<S> {
 }
 
 impl<S: SystemUnderTest> Groups<S> {
-    pub fn of(inner: S, flaw: Flaw) -> Arc<dyn SystemUnderTest> {
-        Arc::new(Groups { inner: Arc::new(inner), flaw })
+    pub fn of(inner: S, flaw: Flaw) -> System {
+        System::Raft(Arc::new(Groups { inner: Arc::new(inner), flaw }))
     }
 }
 
@@ -82,10 +82,6 @@ impl<S: SystemUnderTest> SystemUnderTest for Groups<S> {
         self.inner.clone().follow(node)
     }
 
-    fn decodes_messages(&self) -> bool {
-        self.inner.decodes_messages()
-    }
-
     fn decode(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<MessageSummary> {
         self.inner.decode(kind, direction, body)
     }
@@ -94,8 +90,12 @@ impl<S: SystemUnderTest> SystemUnderTest for Groups<S> {
         self.inner.kinds(part)
     }
 
-    fn capabilities(&self) -> Capabilities {
-        Capabilities { groups: true, ..self.inner.capabilities() }
+    fn options(&self) -> SystemOptions {
+        let inner = self.inner.options();
+        let mut options = SystemOptions::default();
+        options.capabilities = Capabilities { groups: true, ..inner.capabilities };
+        options.decodes_messages = inner.decodes_messages;
+        options
     }
 
     fn as_kv(&self) -> Option<&dyn KvSystem> {

@@ -13,17 +13,17 @@ pub(crate) fn a_fork_that_shares_its_past_ends_as_one_that_repeats_it() {
     let judge = |report: &RunReport| (report.digest % 50) as u8;
     for (suite, redraws_plan) in shardlab::suites::all().into_iter().zip([true, false]) {
         let swarm = suite.scenarios.iter().find(|it| it.origin == Origin::Swarm).unwrap();
-        let spec = suite.spec(swarm, 2, None);
+        let plan = suite.plan(swarm, 2, None);
         let forks = [(0, true), (1, false), (2, false), (3, false)].map(|(nth, reverses_next)| {
             let fork = Fork { after: 3_000, draws: nth.into(), schedule: nth, reverses_next };
             RunFork { fork, redraws_plan }
         });
         let repeated = forks.map(|fork| {
-            let (system, plan) = (suite.system.clone(), spec.to_plan());
-            let run = move || run_fork_here(&system, plan, Record::Nothing, Some(fork));
+            let (system, plan) = (suite.system.clone(), plan.clone());
+            let run = move || run_fork_here(&system, &plan, Record::Nothing, Some(fork));
             Some(judge(&std::thread::spawn(run).join().unwrap()))
         });
-        let shared = || run_with_shared_prefix(&suite.system, &spec, &forks, options, judge);
+        let shared = || run_with_shared_prefix(&suite.system, &plan, &forks, options, judge);
         assert_eq!(shared(), repeated);
 
         let (end, ended) = channel::<()>();

@@ -8,7 +8,7 @@ use sim_model::plan::Plan;
 use sim_runner::{Record, RunOutcome, RunReport, RunSummary};
 use sim_triage::diagnosis::ComparedTrace;
 use sim_triage::failure_report::finding_text;
-use sim_triage::hang::{HangCause, run_spec_or_report};
+use sim_triage::hang::{HangCause, run_or_report};
 use sim_triage::source_text::excerpt_of;
 use sim_triage::{Finding, Job, StuckRun};
 use std::collections::BTreeSet;
@@ -60,7 +60,7 @@ pub(super) fn execute(
     record: Record,
 ) -> Result<FinishedRun, StoppedRun> {
     *lock(&test.counts) = RunCounts::default();
-    let report = run_spec_or_report(&test.suite.system, &plan.into(), record, HANG_AFTER);
+    let report = run_or_report(&test.suite.system, plan, record, HANG_AFTER);
     let mut report = report.map_err(|stuck| hang_report(*stuck))?;
     name_client(&mut report);
     let violation = report.violation().filter(|_| detail == Detail::Report);

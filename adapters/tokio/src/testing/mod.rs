@@ -84,7 +84,7 @@ impl ServiceTest {
             // Shrinking may remove the last client. A service that refuses everything would then
             // pass.
             plan.final_phase.serve = true;
-            let needs_process = plan.settings().get(PROCESS_PER_RUN.name) == Some(&1);
+            let needs_process = plan.settings.get(PROCESS_PER_RUN.name) == Some(&1);
             plan.unset(PROCESS_PER_RUN.name);
             let run = self.runs(needs_process)?.run(&plan, Detail::Report)?;
             run.story.map_or(Ok(String::new()), Err)

@@ -2,7 +2,6 @@
 
 use super::execute::{Detail, FinishedRun, HANG_AFTER};
 use super::runs::Runs;
-use sim_model::RunSpec;
 use sim_model::plan::Plan;
 use sim_triage::failure_report::finding_text;
 use sim_triage::layout::{joined, labelled};
@@ -42,9 +41,8 @@ pub(super) fn failure(runs: &Runs, plan: &Plan, run: FinishedRun) -> Result<Stri
 /// `None` if not even the original plan fails again.
 fn smallest(runs: &Runs, plan: &Plan) -> Result<Option<(Plan, FinishedRun)>, String> {
     let own = runs.clone();
-    let execute =
-        move |spec: &RunSpec| Some(own.attempt(&spec.to_plan(), Detail::Summary).ok()?.summary);
-    let runner = Runner::with(&runs.test.suite.system, Box::new(execute), &plan.into(), SHRINKING);
+    let execute = move |plan: &Plan| Some(own.attempt(plan, Detail::Summary).ok()?.summary);
+    let runner = Runner::with(&runs.test.suite.system, Box::new(execute), plan, SHRINKING);
     let shrunk = runner.ok().map(|mut runner| shrink(plan, &mut runner));
     for plan in shrunk.into_iter().chain([plan.clone()]) {
         let run = runs.run(&plan, Detail::Report)?;

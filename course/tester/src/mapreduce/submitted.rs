@@ -10,7 +10,8 @@ use shardlab_labs::{Env, FullSubmission};
 use sim::oracle::CheckInfo;
 use sim::plan::Plan;
 use sim::scenario::Suite;
-use sim::system::black_box::{BlackBox, BlackBoxRun, BlackBoxUnderTest, Referee};
+use sim::system::System;
+use sim::system::black_box::{BlackBox, BlackBoxRun, Referee};
 use sim::system::{BugInfo, SystemOptions, Wording};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -21,10 +22,7 @@ const TICK: Duration = Duration::from_secs(1);
 
 pub(crate) fn suite(part: &'static str, submission: FullSubmission) -> Suite {
     let under_test = PartUnderTest { part, submission: submission.later_labs };
-    Suite::of(
-        Arc::new(BlackBoxUnderTest(SubmittedJob { under_test, submission })),
-        SCENARIOS.iter(),
-    )
+    Suite::of(System::BlackBox(Arc::new(SubmittedJob { under_test, submission })), SCENARIOS.iter())
 }
 
 #[derive(Clone, Copy)]
@@ -41,8 +39,6 @@ impl BlackBox for SubmittedJob {
     fn options(&self) -> SystemOptions {
         PartUnderTest::options()
     }
-
-    sim::released_option_methods!(BlackBox);
 
     fn wording(&self) -> Option<&dyn Wording> {
         Some(&self.under_test)

@@ -94,8 +94,6 @@ impl SystemUnderTest for SubmittedRaft {
         options
     }
 
-    sim::released_option_methods!(SystemUnderTest);
-
     fn checkers(&self, _: &Plan) -> Vec<Box<dyn RunChecker>> {
         vec![Box::new(rules::RulesOfPart(self.0.part))]
     }

@@ -15,7 +15,8 @@ use shardlab_labs::txn::{FASTEST_CLOCK_PERCENT, RangeQuery, SLOWEST_CLOCK_PERCEN
 use sim::oracle::CheckInfo;
 use sim::plan::{Action, Plan, Step};
 use sim::scenario::Suite;
-use sim::system::black_box::{BlackBox, BlackBoxRun, BlackBoxUnderTest, Referee};
+use sim::system::System;
+use sim::system::black_box::{BlackBox, BlackBoxRun, Referee};
 use sim::system::{BugInfo, MessageClass, MessageSummary, SystemOptions};
 use std::sync::Arc;
 use transactions::TxnRequest;
@@ -26,8 +27,8 @@ const FASTEST_CLOCK: u32 = FASTEST_CLOCK_PERCENT * 10_000;
 
 /// The suite of part 5D.
 pub fn suite(part: &'static str, submission: Submission) -> Suite {
-    let system = BlackBoxUnderTest(SubmittedStores(PartUnderTest { part, submission }));
-    Suite::of(Arc::new(system), scenarios::ALL.iter())
+    let system = SubmittedStores(PartUnderTest { part, submission });
+    Suite::of(System::BlackBox(Arc::new(system)), scenarios::ALL.iter())
 }
 
 /// An operation of a client in a plan.
@@ -68,8 +69,6 @@ impl BlackBox for SubmittedStores {
     fn options(&self) -> SystemOptions {
         PartUnderTest::options()
     }
-
-    sim::released_option_methods!(BlackBox);
 
     fn wording(&self) -> Option<&dyn sim::system::Wording> {
         Some(&self.0)

@@ -6,7 +6,7 @@ use shardlab_labs::{Env, Submission};
 use sim::campaign::{RunCommands, run_or_stop};
 use sim::plan::Plan;
 use sim::runner::{Record, run_plan};
-use sim::system::SystemUnderTest;
+use sim::system::System;
 use sim::timeline::text::Screen;
 use solution::kvsrv::{PutArgs, SingleServer};
 use std::future::{Ready, poll_fn};
@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex};
 use std::task::Poll;
 use std::time::Duration;
 
-fn lab_2(serve_single_kv: fn(Env)) -> (Arc<dyn SystemUnderTest>, Plan) {
+fn lab_2(serve_single_kv: fn(Env)) -> (System, Plan) {
     let suite = tester::PARTS[0].suite(Submission { serve_single_kv, ..solution::submission() });
     (suite.system.clone(), suite.plan(suite.scenario("2-reliable-put").unwrap(), 0, None))
 }
@@ -22,7 +22,7 @@ fn lab_2(serve_single_kv: fn(Env)) -> (Arc<dyn SystemUnderTest>, Plan) {
 #[track_caller]
 fn assert_stuck(serve: fn(Env), parts: &[&str]) {
     let (system, plan) = lab_2(serve);
-    let stuck = run_or_stop(&system, &plan.into(), Record::Nothing, Duration::from_millis(400));
+    let stuck = run_or_stop(&system, &plan, Record::Nothing, Duration::from_millis(400));
     let report = stuck.unwrap_err().report(&RunCommands::new("labs", "x"), Some(Screen::PLAIN));
     assert!(parts.iter().all(|part| report.contains(part)), "{report}");
     assert!(report.lines().count() < 110, "{report}");
@@ -73,7 +73,7 @@ fn a_display_that_unwraps_its_writes_can_print_a_long_text() {
 #[test]
 fn each_part_has_the_short_limit_of_a_step() {
     for part in tester::PARTS {
-        assert!(part.suite(solution::submission()).system.has_short_steps());
+        assert!(part.suite(solution::submission()).system.options().has_short_steps);
     }
 }
 
@@ -127,7 +127,7 @@ fn a_run_that_is_only_long_shows_its_last_events_and_blames_no_code() {
     plan.script.push(sim::plan::Step::Sleep(labrpc::sim::SimDuration::secs(500)));
     plan.limits.events = u64::MAX;
     let limit = Duration::from_millis(200);
-    let stuck = run_or_stop(&system, &plan.into(), Record::Everything, limit).unwrap_err();
+    let stuck = run_or_stop(&system, &plan, Record::Everything, limit).unwrap_err();
     assert!(
         stuck.was_advancing() && stuck.timeline.events.len() > 1,
         "{:?}",

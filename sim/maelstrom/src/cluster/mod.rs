@@ -88,8 +88,6 @@ impl BlackBox for ProgramUnderTest {
         options
     }
 
-    sim::released_option_methods!(BlackBox);
-
     fn module(&self) -> Option<&str> {
         self.host.module()
     }

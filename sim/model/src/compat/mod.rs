@@ -1,7 +1,5 @@
 //! The plans and check names of earlier releases.
 
-mod option_methods;
-mod plan_lines;
 pub(crate) mod plan_meaning;
 pub(crate) mod plan_words;
 

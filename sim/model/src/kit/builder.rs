@@ -1,11 +1,9 @@
 //! Building plans: what the scenarios of all suites share.
 
-use crate::RunSpec;
 use crate::kit::Requirement;
 use crate::plan::{Client, Knobs, MessageClass, Op, Plan, Selector};
-use crate::system::front_end::front_end;
 use crate::system::ring::{RingCapabilities, RingSystem};
-use crate::system::{Capabilities, Dialect, SystemUnderTest};
+use crate::system::{Capabilities, Dialect, System};
 use labrpc::Rng;
 use labrpc::sim::{DurationRange, NetConditions, SimDuration};
 use std::sync::Arc;
@@ -49,9 +47,6 @@ pub struct PlanBuilder {
     /// A focus has completed the plan, so the plan gets no other faults.
     #[doc(hidden)]
     pub is_focused: bool,
-    /// What the run has besides the plan that the scenario returns.
-    #[doc(hidden)]
-    pub spec: RunSpec,
 }
 
 /// How a swarm chooses its focus.
@@ -65,8 +60,7 @@ pub enum FocusChoice {
 
 impl PlanBuilder {
     /// A builder for one scenario and seed.
-    pub fn new(name: &'static str, seed: u64, system: &dyn SystemUnderTest) -> PlanBuilder {
-        let front_end = front_end(system);
+    pub fn new(name: &'static str, seed: u64, system: &System) -> PlanBuilder {
         let options = system.options();
         PlanBuilder {
             name,
@@ -82,12 +76,11 @@ impl PlanBuilder {
                 .collect(),
             settings: options.supported_settings,
             has_extended_ops: system.as_kv().is_some_and(|kv| kv.has_extended_ops()),
-            ring: front_end.key_placement(),
-            ring_abilities: front_end.ring_capabilities(),
+            ring: system.ring().cloned(),
+            ring_abilities: system.ring().map(|_| options.ring_capabilities).unwrap_or_default(),
             is_store: system.as_kv().is_some(),
             focus: FocusChoice::BySeed,
             is_focused: false,
-            spec: RunSpec::default(),
         }
     }
 

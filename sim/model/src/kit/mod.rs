@@ -15,14 +15,11 @@ pub mod waivers;
 
 pub use table::{Episode, FaultDraw, FaultKind, FaultProfile, SystemShape};
 
-use crate::RunSpec;
 use crate::checks::CheckInfo;
 use crate::plan::Plan;
-use crate::system::front_end::front_end;
-use crate::system::{Difference, MessageClass, SystemUnderTest};
+use crate::system::{Difference, MessageClass, System};
 use builder::PlanBuilder;
 use labrpc::settings::STRICT_CHECKS;
-use std::sync::Arc;
 
 /// The origin of a scenario.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -88,9 +85,9 @@ pub enum Requirement {
 }
 
 impl Requirement {
-    fn is_met(self, system: &dyn SystemUnderTest) -> bool {
+    fn is_met(self, system: &System) -> bool {
         let abilities = system.options().capabilities;
-        let ring = || front_end(system).ring_capabilities();
+        let ring = || system.ring().map(|it| it.options().ring_capabilities).unwrap_or_default();
         let names = |class: MessageClass| !system.kinds(class).is_empty();
         let names_snapshot = |class: MessageClass| !abilities.snapshots || names(class);
         match self {
@@ -233,17 +230,11 @@ impl Scenario {
 
     /// Draws the plan of this scenario for another scenario, which can then change it.
     pub fn draw(&self, builder: &mut PlanBuilder) -> Plan {
-        // The caller may discard the plan or draw several, so each plan takes its own settings
-        // along, and the caller's stay in the builder.
-        let outer_settings = std::mem::take(&mut builder.spec.settings);
-        let mut plan = (self.build)(builder);
-        builder.spec.move_settings_to(&mut plan);
-        builder.spec.settings = outer_settings;
-        plan
+        (self.build)(builder)
     }
 
     /// The capabilities that a system lacks. If there are none, the system can run the scenario.
-    fn lacks(&self, system: &dyn SystemUnderTest) -> Vec<&'static str> {
+    fn lacks(&self, system: &System) -> Vec<&'static str> {
         let missing = self.requirements.iter().filter(|requirement| !requirement.is_met(system));
         missing.map(|requirement| requirement.about()).collect()
     }
@@ -255,7 +246,7 @@ pub struct Suite {
     /// Name of the suite.
     pub name: &'static str,
     /// The system under test.
-    pub system: Arc<dyn SystemUnderTest>,
+    pub system: System,
     /// The scenarios that the system can run.
     pub scenarios: Vec<Scenario>,
     /// The scenarios that the system cannot run, with the capabilities that it lacks.
@@ -264,14 +255,12 @@ pub struct Suite {
 
 impl Suite {
     /// Builds a suite. `all` may contain scenarios that the system cannot run.
-    pub fn of<'a>(
-        system: Arc<dyn SystemUnderTest>,
-        all: impl Iterator<Item = &'a Scenario>,
-    ) -> Suite {
+    pub fn of<'a>(system: impl Into<System>, all: impl Iterator<Item = &'a Scenario>) -> Suite {
+        let system = system.into();
         let mut suite =
             Suite { name: system.name(), system, scenarios: Vec::new(), unsupported: Vec::new() };
         for scenario in all {
-            match scenario.lacks(&*suite.system) {
+            match scenario.lacks(&suite.system) {
                 lacks if lacks.is_empty() => suite.scenarios.push(*scenario),
                 lacks => suite.unsupported.push((*scenario, lacks)),
             }
@@ -284,21 +273,16 @@ impl Suite {
     /// # Panics
     /// If the scenario uses a setting with a dot that the system does not have.
     pub fn plan(&self, scenario: &Scenario, seed: u64, bug: Option<&str>) -> Plan {
-        self.spec(scenario, seed, bug).into_plan()
+        self.plan_by(PlanBuilder::new(scenario.name, seed, &self.system), scenario, bug)
     }
 
-    #[doc(hidden)]
-    pub fn spec(&self, scenario: &Scenario, seed: u64, bug: Option<&str>) -> RunSpec {
-        self.spec_by(PlanBuilder::new(scenario.name, seed, &*self.system), scenario, bug)
-    }
-
-    #[doc(hidden)]
-    pub fn plan_by(&self, builder: PlanBuilder, scenario: &Scenario, bug: Option<&str>) -> Plan {
-        self.spec_by(builder, scenario, bug).into_plan()
-    }
-
-    fn spec_by(&self, mut builder: PlanBuilder, scenario: &Scenario, bug: Option<&str>) -> RunSpec {
-        // From here on the settings are in the plan, because `adapt_plan` may read or change them.
+    /// Like [`plan`](Self::plan), with a builder that the caller has prepared.
+    pub fn plan_by(
+        &self,
+        mut builder: PlanBuilder,
+        scenario: &Scenario,
+        bug: Option<&str>,
+    ) -> Plan {
         let mut plan = scenario.draw(&mut builder);
         if scenario.origin == Origin::Swarm && !builder.is_focused {
             faults::lose_disk(&builder, &mut plan);
@@ -328,30 +312,30 @@ impl Suite {
             power_failures::draw(&builder, &mut plan, file_system);
         }
         waivers::waive(&mut plan);
-        let module = self.system.module().map(String::from);
-        let program = self.system.program();
-        let lock_delays = program.map_or(Vec::new(), |it| lock_delays::draw(&builder, &plan, it));
-        let spec = RunSpec { module, lock_delays, ..builder.spec.with_plan(plan) };
-        if let Err(why) = spec.check_own_settings(own_settings) {
+        plan.module = self.system.module().map(String::from);
+        if let Some(program) = self.system.program() {
+            plan.lock_delays = lock_delays::draw(&builder, &plan, program);
+        }
+        if let Err(why) = plan.check_own_settings(own_settings) {
             panic!("the scenario `{}` is invalid: {why}", scenario.name);
         }
-        spec
+        plan
     }
 
-    /// Checks whether the system has the services and the groups that a plan needs.
+    /// Checks whether the system can run a plan.
     ///
     /// # Errors
     /// What the system lacks.
     pub fn check_fit(&self, plan: &Plan) -> Result<(), String> {
-        let front_end = front_end(&*self.system);
-        front_end.check_services(self.name, plan)?;
-        plan.check_own_settings(self.system.options().own_settings)?;
-        front_end.check_plan(plan)
+        self.system.check_fit(self.name, plan)
     }
 
     /// The checks that the system adds to those of the laboratory.
     pub fn own_checks(&self) -> Vec<&'static CheckInfo> {
-        let mut checks = front_end(&*self.system).reported_checks();
+        let mut checks = match &self.system {
+            System::Raft(_) | System::Ring(_) => Vec::new(),
+            System::BlackBox(black_box) => black_box.checks(),
+        };
         checks.extend(self.system.checkers(&Plan::default()).iter().flat_map(|it| it.checks()));
         let renamed = self.system.wording().into_iter().flat_map(|it| it.renamed_checks());
         checks.extend(renamed.map(|(_, check)| *check));

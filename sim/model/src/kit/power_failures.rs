@@ -67,8 +67,9 @@ mod tests {
     use super::*;
     use crate::kit::{Scenario, Suite};
     use crate::plan::{Fault, Selector};
+    use crate::system::System;
     use crate::system::SystemOptions;
-    use crate::system::black_box::{BlackBox, BlackBoxRun, BlackBoxUnderTest, Referee};
+    use crate::system::black_box::{BlackBox, BlackBoxRun, Referee};
     use labrpc::sim::SimDuration;
     use std::sync::Arc;
 
@@ -105,7 +106,7 @@ mod tests {
 
     fn plans(file_system: Option<FileSystem>) -> Vec<Plan> {
         let scenario = Scenario::extended("power", "", |builder| builder.plan(1));
-        let system = Arc::new(BlackBoxUnderTest(PagedStore(file_system)));
+        let system = System::BlackBox(Arc::new(PagedStore(file_system)));
         let suite = Suite::of(system, std::iter::once(&scenario));
         (0..200).map(|seed| suite.plan(&scenario, seed, None)).collect()
     }
@@ -121,7 +122,7 @@ mod tests {
     fn the_draw_holds_for_the_whole_run_and_adds_no_torn_writes() {
         for model in [FileSystem::Ext4, FileSystem::Posix] {
             for plan in plans(Some(model)) {
-                assert_eq!(FileSystem::of(&plan.tuning()), Some(model));
+                assert_eq!(FileSystem::of(&plan.tuning(&[])), Some(model));
                 assert_eq!(plan.disk.tear, 0);
                 let same = Action::Disk { who: Selector::All, conditions: plan.disk.clone() };
                 assert_eq!(plan.faults[0].action, same);
@@ -133,7 +134,7 @@ mod tests {
     fn a_system_without_a_file_system_keeps_its_plans() {
         for plan in plans(None) {
             assert_eq!(plan.disk.keep, 500_000);
-            assert!(plan.settings().is_empty());
+            assert!(plan.settings.is_empty());
         }
     }
 }

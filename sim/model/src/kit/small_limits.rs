@@ -86,14 +86,14 @@ pub fn lower(builder: &mut PlanBuilder, plan: &mut Plan) {
     for &(name, least, most) in parts.iter().filter(|part| part.1).flat_map(|part| part.0) {
         if rng.chance(if builder.is_focused { 900_000 } else { 700_000 }) && builder.supports(name)
         {
-            builder.spec.set(name, size_between(&mut rng, least, most));
+            plan.set(name, size_between(&mut rng, least, most));
         }
     }
     if builder.abilities.engines && builder.supports(settings::EXPORTS.name) && rng.chance(500_000)
     {
         // A repair waits until the export for an earlier one has expired.
-        builder.spec.set(settings::EXPORTS.name, 1);
-        builder.spec.set(settings::EXPORT_LEASE_MILLIS.name, rng.in_range(1_500..=4_000));
+        plan.set(settings::EXPORTS.name, 1);
+        plan.set(settings::EXPORT_LEASE_MILLIS.name, rng.in_range(1_500..=4_000));
     }
     if builder.ring.is_none()
         && builder.supports(settings::APPEND_BYTES.name)
@@ -102,26 +102,26 @@ pub fn lower(builder: &mut PlanBuilder, plan: &mut Plan) {
         plan.knobs.max_pending = Some(size_between(&mut rng, 1, 16) as u32);
     }
     if builder.abilities.engines && builder.supports(settings::STALE_SNAPSHOT_BYTES.name) {
-        builder.spec.set(settings::STALE_SNAPSHOT_BYTES.name, size_between(&mut rng, 64, 4_000));
+        plan.set(settings::STALE_SNAPSHOT_BYTES.name, size_between(&mut rng, 64, 4_000));
     }
 }
 
 /// Makes about half of the rare decisions frequent, each independently of the others.
-pub fn make_rare_decisions_frequent(builder: &mut PlanBuilder) {
+pub fn make_rare_decisions_frequent(builder: &PlanBuilder, plan: &mut Plan) {
     for &(name, least, most) in RARE_DECISIONS {
         let mut rng = builder.separate_rng(name);
         if rng.chance(500_000) && builder.supports(name) {
-            builder.spec.set(name, size_between(&mut rng, least, most));
+            plan.set(name, size_between(&mut rng, least, most));
         }
     }
 }
 
 /// Most disk engines get a deep index and many segments. Some must first convert their files.
 /// None may damage its file.
-pub fn vary_engine(builder: &mut PlanBuilder, plan: &Plan) {
+pub fn vary_engine(builder: &PlanBuilder, plan: &mut Plan) {
     let has_engines = plan.knobs.engines != Engines::Memory || builder.ring.is_some();
     if has_engines && builder.supports(settings::REPAIR_NEEDS_DAMAGE.name) {
-        builder.spec.set(settings::REPAIR_NEEDS_DAMAGE.name, 1);
+        plan.set(settings::REPAIR_NEEDS_DAMAGE.name, 1);
     }
     let mut rng = builder.separate_rng("layout of the engine");
     for (name, least, most, chance) in [
@@ -132,7 +132,7 @@ pub fn vary_engine(builder: &mut PlanBuilder, plan: &Plan) {
         let is_of_ring = builder.ring.is_some() && name.starts_with("engine_");
         let applies = plan.knobs.engines != Engines::Memory || is_of_ring;
         if applies && builder.supports(name) && rng.chance(chance) {
-            builder.spec.set(name, size_between(&mut rng, least, most));
+            plan.set(name, size_between(&mut rng, least, most));
         }
     }
 }
@@ -149,10 +149,10 @@ pub fn add_to_some(builder: &mut PlanBuilder, plan: &mut Plan) {
     }
     if rng.chance(250_000) && builder.supports(settings::LINK_QUEUE_BYTES.name) {
         let rate = *plan.net.bandwidth.get_or_insert(size_between(&mut rng, 250_000, 2_500_000));
-        builder.spec.set(settings::LINK_QUEUE_BYTES.name, size_between(&mut rng, 200, 16_000));
+        plan.set(settings::LINK_QUEUE_BYTES.name, size_between(&mut rng, 200, 16_000));
         plan.sampled.push(format!("links of {rate} bytes/s with short queues"));
     }
     if builder.separate_rng("rare decisions").chance(200_000) {
-        make_rare_decisions_frequent(builder);
+        make_rare_decisions_frequent(builder, plan);
     }
 }

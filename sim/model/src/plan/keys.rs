@@ -1,17 +1,16 @@
-//! The keys of a plan in JSON: its fields, and those of its [`RunSpec`].
+//! The keys of a plan in JSON. They are its fields, except that a file states its version, and has
+//! the module as a line of `sampled`.
 
 use super::lock_delay::LockDelay;
 use super::operator::Operator;
-use super::spec::{NEWEST_FORMAT, RunSpec};
-use super::{
-    Client, FORMAT, FORMAT_WITH_SETTINGS, Fault, FinalPhase, Knobs, Plan, SETTINGS, Step, Trigger,
-};
+use super::{Client, Fault, FinalPhase, Knobs, Plan, SETTINGS, Step, Trigger};
 use labrpc::NodeId;
 use labrpc::sim::{DiskConditions, NetConditions, RunLimits};
 use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::BTreeMap;
-use std::sync::Arc;
+
+const MODULE: &str = "module: ";
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename = "Plan", expecting = "struct Plan", deny_unknown_fields)]
@@ -110,37 +109,41 @@ impl<'de> Visitor<'de> for UniqueSettings {
     }
 }
 
+/// A file states the lowest version that has all of its keys.
+fn format_of(plan: &Plan) -> u32 {
+    if !plan.operators.is_empty() || !plan.lock_delays.is_empty() {
+        4
+    } else if !plan.settings.is_empty() {
+        3
+    } else {
+        2
+    }
+}
+
 /// Converts in both directions. The arguments are the fields that stay as they are.
 macro_rules! conversions {
     ($($field:ident)+) => {
-        impl From<RunSpec> for PlanKeys {
-            fn from(spec: RunSpec) -> PlanKeys {
-                let format = match spec.key_beyond_plan() {
-                    Some(_) => NEWEST_FORMAT,
-                    None if spec.settings.is_empty() => spec.plan.format,
-                    None => FORMAT_WITH_SETTINGS,
-                };
-                let RunSpec { plan, settings, module, operators, lock_delays } = spec;
-                let mut plan = Arc::unwrap_or_clone(plan);
-                // Files have no key for the module.
-                plan.set_module(module.as_deref());
-                PlanKeys { format, settings, operators, lock_delays, $($field: plan.$field),+ }
+        impl From<Plan> for PlanKeys {
+            fn from(plan: Plan) -> PlanKeys {
+                let format = format_of(&plan);
+                let mut sampled = plan.sampled;
+                sampled.extend(plan.module.map(|hash| format!("{MODULE}{hash}")));
+                PlanKeys { format, sampled, $($field: plan.$field),+ }
             }
         }
 
-        impl From<PlanKeys> for RunSpec {
-            fn from(keys: PlanKeys) -> RunSpec {
-                let only_adds_keys = (FORMAT_WITH_SETTINGS..=NEWEST_FORMAT).contains(&keys.format);
-                let format = if only_adds_keys { FORMAT } else { keys.format };
-                let mut spec = RunSpec::from(Plan { format, $($field: keys.$field),+ });
-                spec.settings.extend(keys.settings);
-                RunSpec { operators: keys.operators, lock_delays: keys.lock_delays, ..spec }
+        impl From<PlanKeys> for Plan {
+            fn from(keys: PlanKeys) -> Plan {
+                let mut sampled = keys.sampled;
+                let module = sampled.iter().find_map(|it| it.strip_prefix(MODULE)).map(Into::into);
+                sampled.retain(|line| !line.starts_with(MODULE));
+                Plan { sampled, module, $($field: keys.$field),+ }
             }
         }
     };
 }
 
 conversions! {
-    suite scenario seed schedule bug sampled disabled_checks servers groups voters knobs net
-    disk clocks faults triggers clients script final_phase limits waived
+    suite scenario seed schedule bug disabled_checks servers groups voters knobs settings net disk
+    clocks faults triggers lock_delays clients operators script final_phase limits waived
 }

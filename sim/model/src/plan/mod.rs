@@ -19,7 +19,7 @@ mod own_setting;
 pub(crate) mod pipeline;
 pub(crate) mod ring;
 pub(crate) mod selector;
-pub(crate) mod spec;
+mod settings;
 pub(crate) mod step;
 pub(crate) mod trigger;
 mod txn;
@@ -42,21 +42,20 @@ pub use step::{Action, Condition, OnTimeout, RuleAction, Step};
 pub use trigger::{DelayedAction, Trigger, TriggerEvent};
 pub use txn::{ClientProtocol, PlannedCondition, PlannedOp, PlannedTtl, PlannedTxn, Verb};
 
+use crate::{LockDelay, Operator};
 use labrpc::sim::{DiskConditions, NetConditions, RunLimits, SimDuration};
 use labrpc::{NodeId, Rng};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
-/// Version of the plan format. [`Plan::from_json`] converts older plans, and rejects newer ones.
-pub const FORMAT: u32 = 2;
-/// The version in the JSON of a plan that has [settings](Plan::settings). Nothing else differs.
-pub const FORMAT_WITH_SETTINGS: u32 = 3;
+/// The newest version of the plan format. [`Plan::from_json`] converts older plans, and rejects
+/// newer ones.
+pub const FORMAT: u32 = 4;
 
-/// A run as data.
+/// A run as data. Start from [`Plan::new`], because later releases may add fields.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(try_from = "spec::RunSpec", into = "spec::RunSpec")]
+#[serde(from = "keys::PlanKeys", into = "keys::PlanKeys")]
 pub struct Plan {
-    /// At most [`FORMAT`].
-    pub format: u32,
     /// Name of the suite: it identifies the system under test.
     pub suite: String,
     /// The scenario that built this plan.
@@ -70,6 +69,8 @@ pub struct Plan {
     pub bug: Option<String>,
     /// Human-readable summary of the sampled choices. Informational only.
     pub sampled: Vec<String>,
+    /// The hash of the [module](crate::system::SystemUnderTest::module) for which it was drawn.
+    pub module: Option<String>,
     /// Ids of the checks that are disabled.
     pub disabled_checks: Vec<String>,
     /// Number of servers in each group.
@@ -83,6 +84,8 @@ pub struct Plan {
     pub voters: Option<u32>,
     /// Settings of the system under test.
     pub knobs: Knobs,
+    /// Further settings, by their names in [`SETTINGS`] or those of an [`OwnSetting`].
+    pub settings: BTreeMap<String, u64>,
     /// Network model.
     pub net: NetConditions,
     /// Disk model.
@@ -93,8 +96,12 @@ pub struct Plan {
     pub faults: Vec<Fault>,
     /// Actions that follow an event.
     pub triggers: Vec<Trigger>,
+    /// Delays of threads at the locks of a [program](crate::system::SystemUnderTest::program).
+    pub lock_delays: Vec<LockDelay>,
     /// Clients that use the system during the run.
     pub clients: Vec<Client>,
+    /// Operators who run the procedures of the system, such as backups.
+    pub operators: Vec<Operator>,
     /// Actions and expectations, step by step.
     pub script: Vec<Step>,
     /// What happens after the script.
@@ -102,7 +109,6 @@ pub struct Plan {
     /// Bounds at which a run is aborted.
     pub limits: RunLimits,
     /// The scenario's expectations that this plan drops, with reasons. See `scenario::waivers`.
-    /// The list also holds the [settings](Plan::settings); [`Plan::waivers`] omits them.
     pub waived: Vec<String>,
 }
 
@@ -191,24 +197,27 @@ impl Default for FinalPhase {
 impl Default for Plan {
     fn default() -> Plan {
         Plan {
-            format: FORMAT,
             suite: "raft".into(),
             scenario: "custom".into(),
             seed: 0,
             schedule: 0,
             bug: None,
             sampled: Vec::new(),
+            module: None,
             disabled_checks: Vec::new(),
             servers: 3,
             groups: 1,
             voters: None,
             knobs: Knobs::default(),
+            settings: BTreeMap::new(),
             net: NetConditions::default(),
             disk: DiskConditions::default(),
             clocks: Vec::new(),
             faults: Vec::new(),
             triggers: Vec::new(),
+            lock_delays: Vec::new(),
             clients: Vec::new(),
+            operators: Vec::new(),
             script: Vec::new(),
             final_phase: FinalPhase::default(),
             limits: RunLimits::default(),
@@ -260,6 +269,11 @@ impl Plan {
     /// of all servers and clients.
     pub fn spare_node(&self) -> NodeId {
         NodeId(self.server_count() + self.clients.len() as u32 + 1)
+    }
+
+    /// The node of an operator, by its number from 1. It follows the [spare](Plan::spare_node).
+    pub fn operator_node(&self, number: u32) -> NodeId {
+        NodeId(self.spare_node().0 + 1 + number)
     }
 
     /// The servers of a group. Groups are numbered from 1.

@@ -8,14 +8,13 @@
 
 use super::user_program::UserProgram;
 use super::{
-    Booted, BugInfo, LogStep, MessageClass, MessageSummary, PeerSetup, Recovered, RunChecker,
-    ServiceObserver, SystemOptions, SystemUnderTest, Wording,
+    BugInfo, LogStep, MessageClass, MessageSummary, RunChecker, ServiceObserver, System,
+    SystemOptions, Wording,
 };
-use crate::checks::CheckInfo;
+use crate::checks::{CheckInfo, Violation};
 use crate::plan::Plan;
-use futures::future::{self, BoxFuture};
+use futures::future::BoxFuture;
 use history::{Call, Reply};
-use labrpc::persister::Directory;
 use labrpc::{Direction, Env, Kind, NodeId, Term, Time};
 use serde_json::Value;
 use std::sync::Arc;
@@ -25,14 +24,10 @@ pub trait BlackBox: Send + Sync + 'static {
     /// The name of the system, which its suite and its plans use.
     fn name(&self) -> &'static str;
 
-    /// See [`SystemUnderTest::options`]. For a black box, `decodes_messages` and
-    /// `capabilities.groups` are always on.
+    /// See [`SystemUnderTest::options`](super::SystemUnderTest::options).
+    /// For a black box, `decodes_messages` and `capabilities.groups` are always on.
     fn options(&self) -> SystemOptions {
-        SystemOptions {
-            has_short_steps: self.has_short_steps(),
-            survives_fork: self.survives_fork(),
-            ..SystemOptions::default()
-        }
+        SystemOptions::default()
     }
 
     /// Checks whether the system can run a plan from a file or from the shrinker.
@@ -50,7 +45,7 @@ pub trait BlackBox: Send + Sync + 'static {
         Vec::new()
     }
 
-    /// See [`SystemUnderTest::kinds`].
+    /// See [`SystemUnderTest::kinds`](super::SystemUnderTest::kinds).
     fn kinds(&self, class: MessageClass) -> &'static [Kind] {
         let _ = class;
         &[]
@@ -62,46 +57,46 @@ pub trait BlackBox: Send + Sync + 'static {
         None
     }
 
-    /// See [`SystemUnderTest::describe`].
+    /// See [`SystemUnderTest::describe`](super::SystemUnderTest::describe).
     fn describe(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<String> {
         let _ = (kind, direction, body);
         None
     }
 
-    /// See [`SystemUnderTest::checkers`].
+    /// See [`SystemUnderTest::handlers`](super::SystemUnderTest::handlers).
+    fn handlers(&self) -> Vec<(Kind, Option<String>)> {
+        Vec::new()
+    }
+
+    /// See [`SystemUnderTest::checkers`](super::SystemUnderTest::checkers).
     fn checkers(&self, plan: &Plan) -> Vec<Box<dyn RunChecker>> {
         let _ = plan;
         Vec::new()
     }
 
-    /// See [`SystemUnderTest::adapt_plan`].
+    /// See [`SystemUnderTest::adapt_plan`](super::SystemUnderTest::adapt_plan).
     fn adapt_plan(&self, plan: &mut Plan) {
         let _ = plan;
     }
 
-    /// See [`SystemUnderTest::module`].
+    /// See [`SystemUnderTest::module`](super::SystemUnderTest::module).
     fn module(&self) -> Option<&str> {
         None
     }
 
-    /// See [`SystemUnderTest::program`].
+    /// See [`SystemUnderTest::program`](super::SystemUnderTest::program).
     #[doc(hidden)]
     fn program(&self) -> Option<&dyn UserProgram> {
         None
     }
 
-    /// Supplies [`SystemOptions::has_short_steps`] to the default [`options`](Self::options).
-    fn has_short_steps(&self) -> bool {
-        false
-    }
-
-    /// Supplies [`SystemOptions::survives_fork`] to the default [`options`](Self::options).
-    fn survives_fork(&self) -> bool {
-        false
-    }
-
-    /// See [`SystemUnderTest::wording`].
+    /// See [`SystemUnderTest::wording`](super::SystemUnderTest::wording).
     fn wording(&self) -> Option<&dyn Wording> {
+        None
+    }
+
+    /// See [`SystemUnderTest::excuse`](super::SystemUnderTest::excuse).
+    fn excuse(&self, _scenario: &str, _violation: &Violation) -> Option<&'static str> {
         None
     }
 
@@ -234,71 +229,15 @@ impl ServiceObserver {
     }
 }
 
-/// Lets a suite hold a black box. The runner uses [`SystemUnderTest::as_black_box`] instead of the
-/// methods for Raft.
+/// Marks a black box for [`Suite::of`](crate::kit::Suite::of), which takes any other `Arc` for a
+/// Raft. Passing a [`System::BlackBox`] has the same effect.
 pub struct BlackBoxUnderTest<B>(pub B);
 
-const NO_RAFT: &str = "the runner does not know the servers of a black box";
-
-impl<B: BlackBox> SystemUnderTest for BlackBoxUnderTest<B> {
-    fn name(&self) -> &'static str {
-        self.0.name()
-    }
-
-    fn boot(&self, _: Env, _: PeerSetup) -> BoxFuture<'static, Result<Booted, String>> {
-        Box::pin(future::err(NO_RAFT.into()))
-    }
-
-    fn recover(&self, _: NodeId, _: &dyn Directory) -> Result<Recovered, String> {
-        Err(NO_RAFT.into())
-    }
-
-    fn decode(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<MessageSummary> {
-        self.0.decode(kind, direction, body)
-    }
-
-    fn describe(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<String> {
-        self.0.describe(kind, direction, body)
-    }
-
-    fn kinds(&self, class: MessageClass) -> &'static [Kind] {
-        self.0.kinds(class)
-    }
-
-    fn options(&self) -> SystemOptions {
-        let mut options = self.0.options();
-        options.decodes_messages = true;
-        options.capabilities.groups = true;
-        options
-    }
-
-    crate::released_option_methods!(SystemUnderTest);
-
-    fn checkers(&self, plan: &Plan) -> Vec<Box<dyn RunChecker>> {
-        self.0.checkers(plan)
-    }
-
-    fn wording(&self) -> Option<&dyn Wording> {
-        self.0.wording()
-    }
-
-    fn adapt_plan(&self, plan: &mut Plan) {
-        self.0.adapt_plan(plan);
-    }
-
-    fn module(&self) -> Option<&str> {
-        self.0.module()
-    }
-
-    fn program(&self) -> Option<&dyn UserProgram> {
-        self.0.program()
-    }
-
-    fn as_black_box(&self) -> Option<&dyn BlackBox> {
-        Some(&self.0)
-    }
-
-    fn bugs(&self) -> Vec<BugInfo> {
-        self.0.bugs()
+impl<B: BlackBox> From<Arc<BlackBoxUnderTest<B>>> for System {
+    /// # Panics
+    /// If the `Arc` has a clone. To share a black box between suites, clone the [`System`].
+    fn from(marked: Arc<BlackBoxUnderTest<B>>) -> System {
+        let marked = Arc::into_inner(marked).expect("clone the `System` instead of its `Arc`");
+        System::BlackBox(Arc::new(marked.0))
     }
 }

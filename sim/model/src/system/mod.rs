@@ -1,11 +1,12 @@
-//! The interface that every system under test implements, with the settings and message classes
-//! that plans refer to.
+//! The interfaces of the three kinds of [`System`], with the settings and message classes that
+//! plans refer to.
 //!
 //! To test a Raft, implement [`SystemUnderTest`] and pass it to `scenario::raft::suite`. Only the
 //! methods without a default are required. The checks then see the disks, the applied entries and
 //! the results of clients. If the system also emits events ([`labrpc::Env::emit`]) and decodes its
 //! messages ([`SystemUnderTest::decode`]), all checks of Raft apply.
 
+mod any;
 pub mod black_box;
 mod bugs;
 mod checker;
@@ -13,8 +14,7 @@ pub(crate) mod code;
 pub mod controller;
 mod dialect;
 mod disk;
-#[doc(hidden)]
-pub mod front_end;
+mod fit;
 pub mod kv;
 pub(crate) mod logged_call;
 mod message;
@@ -28,6 +28,7 @@ pub(crate) mod user_program;
 mod wording;
 
 pub use crate::plan::{Engines, Knobs, MessageClass, OwnSetting, ReadMode};
+pub use any::System;
 pub use bugs::{BugClassification, BugInfo, Difficulty, Layer};
 pub use checker::{CheckFailures, LogStep, RunChecker};
 pub use dialect::{Dialect, Difference, QuorumFor, QuorumRule};
@@ -50,7 +51,7 @@ use labrpc::{Direction, Env, Kind, NodeId};
 use std::pin::Pin;
 use std::sync::Arc;
 
-/// A system that the runner can test: a Raft, or a service on top of one.
+/// A Raft, or a service on top of one.
 pub trait SystemUnderTest: Send + Sync + 'static {
     /// The name of the system, which its suites and plans use.
     fn name(&self) -> &'static str;
@@ -58,27 +59,9 @@ pub trait SystemUnderTest: Send + Sync + 'static {
     /// What the system supports, and how the simulator should treat it. A wrapper around another
     /// system should forward this method.
     ///
-    /// The default collects the methods that each return a single option, such as
-    /// [`capabilities`](Self::capabilities). The simulator never calls those directly, so they have
-    /// no effect once you override this method.
+    /// The default declares only the [`capabilities`](Self::capabilities).
     fn options(&self) -> SystemOptions {
-        let mut options = SystemOptions {
-            reads_disks: self.reads_disks(),
-            decodes_messages: self.decodes_messages(),
-            capabilities: self.capabilities(),
-            dialect: self.dialect(),
-            own_settings: self.own_settings(),
-            has_short_steps: self.has_short_steps(),
-            survives_fork: self.survives_fork(),
-            supported_settings: self.supported_settings(),
-            ..SystemOptions::default()
-        };
-        // The usual list is not stored, so that a wrapper can still change `reads_disks`.
-        let checks = self.inapplicable_checks();
-        if checks != options.inapplicable_checks() {
-            options.skipped_checks = Some(checks);
-        }
-        options
+        SystemOptions { capabilities: self.capabilities(), ..SystemOptions::default() }
     }
 
     /// Starts a server: reads its disk and spawns its tasks on `env`. Runs on the node at each
@@ -95,11 +78,6 @@ pub trait SystemUnderTest: Send + Sync + 'static {
     /// Why a server must refuse to start from the disk.
     fn recover(&self, node: NodeId, disk: &dyn Directory) -> Result<Recovered, String>;
 
-    /// Supplies [`SystemOptions::reads_disks`] to the default [`options`](Self::options).
-    fn reads_disks(&self) -> bool {
-        true
-    }
-
     /// Follows the durable state of a disk. The default reads the whole disk after each change.
     fn follow(self: Arc<Self>, node: NodeId) -> Box<dyn DiskTracker> {
         Box::new(WholeDisk::new(self, node))
@@ -109,11 +87,6 @@ pub trait SystemUnderTest: Send + Sync + 'static {
     #[doc(hidden)]
     fn follow_all(self: Arc<Self>, servers: u32) -> Vec<Box<dyn DiskTracker>> {
         (1..=servers).map(|n| self.clone().follow(NodeId(n))).collect()
-    }
-
-    /// Supplies [`SystemOptions::decodes_messages`] to the default [`options`](Self::options).
-    fn decodes_messages(&self) -> bool {
-        false
     }
 
     /// Decodes a message for the checks. `None`: no check needs it, or it belongs to another
@@ -169,16 +142,6 @@ pub trait SystemUnderTest: Send + Sync + 'static {
         Capabilities::default()
     }
 
-    /// Supplies [`SystemOptions::dialect`] to the default [`options`](Self::options).
-    fn dialect(&self) -> Dialect {
-        Dialect::default()
-    }
-
-    /// Supplies [`SystemOptions::own_settings`] to the default [`options`](Self::options).
-    fn own_settings(&self) -> &'static [OwnSetting] {
-        &[]
-    }
-
     /// Changes the plan that a scenario has drawn, for what only the system knows. A plan from a
     /// file stays as it is.
     fn adapt_plan(&self, plan: &mut Plan) {
@@ -206,31 +169,11 @@ pub trait SystemUnderTest: Send + Sync + 'static {
         None
     }
 
-    /// The ring, if the system is one. The runner then uses none of the methods for Raft.
-    fn as_ring(&self) -> Option<Arc<dyn ring::RingSystem>> {
-        None
-    }
-
-    /// The black box, if the system is one. The runner then uses none of the methods for Raft.
-    fn as_black_box(&self) -> Option<&dyn black_box::BlackBox> {
-        None
-    }
-
     /// Creates the system's own checkers for one run. To list their checks, the laboratory calls
     /// this with the default plan, so the checks must not depend on the plan.
     fn checkers(&self, plan: &Plan) -> Vec<Box<dyn RunChecker>> {
         let _ = plan;
         Vec::new()
-    }
-
-    /// Supplies [`SystemOptions::has_short_steps`] to the default [`options`](Self::options).
-    fn has_short_steps(&self) -> bool {
-        false
-    }
-
-    /// Supplies [`SystemOptions::survives_fork`] to the default [`options`](Self::options).
-    fn survives_fork(&self) -> bool {
-        false
     }
 
     /// Other words than the laboratory's for the reports, traces and pages of this system.
@@ -252,18 +195,6 @@ pub trait SystemUnderTest: Send + Sync + 'static {
     /// The bugs that can be planted in the system.
     fn bugs(&self) -> Vec<BugInfo> {
         Vec::new()
-    }
-
-    /// Supplies [`SystemOptions::supported_settings`] to the default [`options`](Self::options).
-    fn supported_settings(&self) -> Vec<&'static str> {
-        Vec::new()
-    }
-
-    /// The checks that demand more than the interface for which the system was written. A run omits
-    /// them, and reports them as not checked. The adapters of earlier releases name some.
-    #[doc(hidden)]
-    fn inapplicable_checks(&self) -> Vec<&'static str> {
-        if self.reads_disks() { Vec::new() } else { crate::checks::NEED_DISKS.to_vec() }
     }
 }
 

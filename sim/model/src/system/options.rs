@@ -49,8 +49,6 @@ pub struct SystemOptions {
     /// survives a power failure. Saved plans are not affected.
     #[doc(hidden)]
     pub file_system: Option<FileSystem>,
-    /// The checks to skip, if they differ from those that `reads_disks` implies.
-    pub(crate) skipped_checks: Option<Vec<&'static str>>,
 }
 
 impl Default for SystemOptions {
@@ -66,7 +64,6 @@ impl Default for SystemOptions {
             has_short_steps: false,
             survives_fork: false,
             file_system: None,
-            skipped_checks: None,
         }
     }
 }
@@ -75,10 +72,6 @@ impl SystemOptions {
     /// The checks that a run skips and reports as not checked.
     #[doc(hidden)]
     pub fn inapplicable_checks(&self) -> Vec<&'static str> {
-        match &self.skipped_checks {
-            Some(checks) => checks.clone(),
-            None if self.reads_disks => Vec::new(),
-            None => NEED_DISKS.to_vec(),
-        }
+        if self.reads_disks { Vec::new() } else { NEED_DISKS.to_vec() }
     }
 }

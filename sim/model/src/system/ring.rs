@@ -5,13 +5,10 @@
 pub use crate::plan::ring::{RANGES, RingKnobs, RingQuorums};
 
 use super::operated_ring::OperatedRing;
-use super::{
-    Booted, BugInfo, MessageClass, PeerSetup, Recovered, RunChecker, SystemOptions, SystemUnderTest,
-};
+use super::{BugInfo, MessageClass, RunChecker, SystemOptions};
 use crate::plan::Plan;
 use bytes::Bytes;
 use futures::future::{self, BoxFuture};
-use labrpc::persister::Directory;
 use labrpc::{Direction, Env, Kind, NodeId, Time};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,14 +21,9 @@ pub trait RingSystem: Send + Sync + 'static {
     /// The name of the system, which its suite and plans use.
     fn name(&self) -> &'static str;
 
-    /// See [`SystemUnderTest::options`].
+    /// See [`SystemUnderTest::options`](super::SystemUnderTest::options).
     fn options(&self) -> SystemOptions {
-        SystemOptions {
-            ring_capabilities: self.ring_capabilities(),
-            supported_settings: self.supported_settings(),
-            survives_fork: self.survives_fork(),
-            ..SystemOptions::default()
-        }
+        SystemOptions { ring_capabilities: self.ring_capabilities(), ..SystemOptions::default() }
     }
 
     /// Starts a server: reads its disk and spawns its tasks on `env`.
@@ -66,17 +58,7 @@ pub trait RingSystem: Send + Sync + 'static {
     /// The kinds of messages in a class.
     fn kinds(&self, class: MessageClass) -> &'static [Kind];
 
-    /// Supplies [`SystemOptions::survives_fork`] to the default [`options`](Self::options).
-    fn survives_fork(&self) -> bool {
-        false
-    }
-
-    /// Supplies [`SystemOptions::supported_settings`] to the default [`options`](Self::options).
-    fn supported_settings(&self) -> Vec<&'static str> {
-        Vec::new()
-    }
-
-    /// See [`SystemUnderTest::checkers`].
+    /// See [`SystemUnderTest::checkers`](super::SystemUnderTest::checkers).
     fn checkers(&self, plan: &Plan) -> Vec<Box<dyn RunChecker>> {
         let _ = plan;
         Vec::new()
@@ -238,55 +220,4 @@ pub struct KeyState {
     pub digest: u64,
     /// The homes of the key, as the server computes them.
     pub homes: Vec<NodeId>,
-}
-
-/// Lets a suite hold a ring. The runner uses [`SystemUnderTest::as_ring`] instead of the methods
-/// for Raft.
-#[doc(hidden)]
-pub struct RingUnderTest(pub Arc<dyn RingSystem>);
-
-const NO_RAFT: &str = "a ring has no Raft";
-
-impl SystemUnderTest for RingUnderTest {
-    fn name(&self) -> &'static str {
-        self.0.name()
-    }
-
-    fn boot(&self, _: Env, _: PeerSetup) -> BoxFuture<'static, Result<Booted, String>> {
-        Box::pin(future::err(NO_RAFT.into()))
-    }
-
-    fn recover(&self, _: NodeId, _: &dyn Directory) -> Result<Recovered, String> {
-        Err(NO_RAFT.into())
-    }
-
-    fn kinds(&self, class: MessageClass) -> &'static [Kind] {
-        self.0.kinds(class)
-    }
-
-    fn describe(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<String> {
-        self.0.describe(kind, direction, body)
-    }
-
-    fn handlers(&self) -> Vec<(Kind, Option<String>)> {
-        self.0.handlers()
-    }
-
-    fn checkers(&self, plan: &Plan) -> Vec<Box<dyn RunChecker>> {
-        self.0.checkers(plan)
-    }
-
-    fn options(&self) -> SystemOptions {
-        self.0.options()
-    }
-
-    crate::released_option_methods!(SystemUnderTest);
-
-    fn as_ring(&self) -> Option<Arc<dyn RingSystem>> {
-        Some(self.0.clone())
-    }
-
-    fn bugs(&self) -> Vec<BugInfo> {
-        self.0.bugs()
-    }
 }

@@ -23,11 +23,11 @@ use labrpc::sim::{EventTime, NodeSet, Packet, View};
 use labrpc::{Index, NodeId, ShardChange, Time};
 use sim_check::ExecutedCall;
 use sim_check::lin::Execution;
+use sim_model::LoggedCall;
 use sim_model::checks::{CheckInfo, Needs, Violation};
 use sim_model::plan::{Client, KvOp, Plan};
 use sim_model::system::SystemUnderTest;
 use sim_model::system::kv::{ClerkReply, LogPosition, ReplicaReply};
-use sim_model::{LoggedCall, RunSpec};
 use std::sync::Arc;
 
 /// The traffic of one group.
@@ -103,12 +103,6 @@ pub struct Oracles {
 impl Oracles {
     /// Creates the oracles for one run of `system`.
     pub fn new(plan: &Plan, system: &Arc<dyn SystemUnderTest>) -> Oracles {
-        Oracles::of(&plan.into(), system)
-    }
-
-    #[doc(hidden)]
-    pub fn of(spec: &RunSpec, system: &Arc<dyn SystemUnderTest>) -> Oracles {
-        let plan = &*spec.plan;
         let exposes_log = system.as_kv().is_some_and(|kv| kv.exposes_log());
         let has_clients = system.as_kv().is_some() && plan.clients.iter().any(Client::is_kv);
         let service = system.clone();
@@ -126,7 +120,7 @@ impl Oracles {
             stale_reads: StaleReads::default(),
             expiry: ExpiryBounds::default(),
             watchers: Watchers::default(),
-            tuning: spec.tuning(&[]),
+            tuning: plan.tuning(&[]),
             undecoded: if has_clients && !exposes_log {
                 checks_of_decoded_logs(plan)
             } else {

@@ -282,8 +282,8 @@ impl PlanRunner {
         rule.chance = chance.unwrap_or(rule.chance);
         // Selectors name only servers, but clients and operators send the requests and receive the
         // replies.
-        let spec = &self.shared.spec;
-        let operators = (1..=spec.operators.len() as u32).map(|number| spec.operator_node(number));
+        let plan = &self.shared.plan;
+        let operators = (1..=plan.operators.len() as u32).map(|number| plan.operator_node(number));
         let callers = NodeSet::from_iter(self.client_nodes().iter().chain(operators));
         let from = if classes.contains(&MessageClass::ClientRequest) { callers } else { from };
         let to = if classes.contains(&MessageClass::ClientReply) { callers } else { to };
@@ -311,7 +311,7 @@ impl PlanRunner {
 
     fn jump_clocks(&mut self, who: &Selector, by: SimDuration) {
         self.each(who, |node| SimCommand::ClockJump { node, by });
-        match self.shared.spec.settings.get(settings::WALL_CLOCK_STEPS.name) {
+        match self.shared.plan.settings.get(settings::WALL_CLOCK_STEPS.name) {
             Some(1) => self.lab.note(None, "the jump moves only the wall clock"),
             Some(2) => self.lab.note(None, "the jump moves only the wall clock, and backwards"),
             _ => {}
@@ -322,7 +322,7 @@ impl PlanRunner {
         let fails = conditions.write_error > 0
             || conditions.sync_error > 0
             || conditions.capacity.is_some()
-                && !self.shared.spec.settings.contains_key(settings::DISK_ROOM_LEFT.name);
+                && !self.shared.plan.settings.contains_key(settings::DISK_ROOM_LEFT.name);
         let nodes = self.resolve_and_log(who);
         let update = if fails { DiskFaults::fail } else { DiskFaults::heal };
         self.lab.with_ledger(|ledger| update(&mut ledger.disk_faults, nodes));
@@ -332,7 +332,7 @@ impl PlanRunner {
     }
 
     fn corrupt(&mut self, who: &Selector, file: &str, offset: u64, safely: bool) {
-        let is_live = self.shared.spec.settings.get(settings::DAMAGE_WHILE_SERVING.name)
+        let is_live = self.shared.plan.settings.get(settings::DAMAGE_WHILE_SERVING.name)
             == Some(&1)
             && file.starts_with("state");
         let nodes =

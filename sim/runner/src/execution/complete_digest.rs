@@ -18,7 +18,7 @@ const MAX_SNAPSHOT: usize = 16 << 10;
 impl PlanRunner {
     pub fn expect_complete_digest(&mut self, who: &Selector) -> Result<(), Stop> {
         let system = self.shared.system.clone();
-        let digest_of = |content: &[u8]| system.digest_of_snapshot(content);
+        let digest_of = |content: &[u8]| system.raft()?.digest_of_snapshot(content);
         for node in self.resolve_and_log(who).iter() {
             let snapshot = self.durable_snapshot(node).filter(|it| it.len() <= MAX_SNAPSHOT);
             let Some(snapshot) = snapshot.filter(|content| digest_of(content).is_some()) else {
@@ -41,7 +41,7 @@ impl PlanRunner {
 
     /// The durable snapshot of a server, as its service has encoded it.
     fn durable_snapshot(&self, node: NodeId) -> Option<Bytes> {
-        let system = &self.shared.system;
+        let system = self.shared.system.raft()?;
         let state =
             self.lab.view(|view| system.recover(node, &view.disk(node, DiskVersion::Durable)));
         let (_, _, content) = state.ok()?.snapshot?;

@@ -20,7 +20,7 @@ impl PlanRunner {
         self.end_lock_delays().await;
         self.protocol.clone().final_phase(self).await?;
         self.expect_rest().await?;
-        if self.shared.spec.is_strict() && self.plan.final_phase.serve {
+        if self.shared.plan.is_strict() && self.plan.final_phase.serve {
             self.protocol.clone().strict_ending(self).await?;
         }
         Ok(())

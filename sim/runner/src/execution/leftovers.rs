@@ -11,7 +11,7 @@ const QUIET: SimDuration = SimDuration::secs(70);
 impl PlanRunner {
     /// Waits until the running servers have nothing left over, if the plan asks for that.
     pub(super) async fn expect_rest(&mut self) -> Result<(), Stop> {
-        if self.shared.spec.settings.get(EXPECT_REST.name) != Some(&1) {
+        if self.shared.plan.settings.get(EXPECT_REST.name) != Some(&1) {
             return Ok(());
         }
         self.wait_for_rest(self.all()).await

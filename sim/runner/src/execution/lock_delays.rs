@@ -45,7 +45,7 @@ impl Drop for Demand {
 impl PlanRunner {
     /// Begins a wait that leaves the system this much time without delays.
     pub(super) fn demand(&self, within: SimDuration) -> Demand {
-        if self.shared.spec.lock_delays.is_empty() {
+        if self.shared.plan.lock_delays.is_empty() {
             return Demand { deadline: self.lab.now() + within.0, end_of_delays: None };
         }
         let end = self.lab.now() + GRACE;
@@ -55,7 +55,7 @@ impl PlanRunner {
 
     /// Prevents all further delays, and waits for those that have begun.
     pub(super) async fn end_lock_delays(&self) {
-        let delays = &self.shared.spec.lock_delays;
+        let delays = &self.shared.plan.lock_delays;
         let Some(longest) = delays.iter().map(|it| it.at_most.0).max() else { return };
         let known = self.shared.system.program().map_or(&[][..], |it| it.locks());
         for LockPlace { function, nth } in
@@ -87,7 +87,7 @@ impl BootObserver {
 impl CodeObserver for BootObserver {
     fn delay_before(&self, place: &LockPlace) -> Duration {
         let Some(shared) = self.shared.upgrade() else { return Duration::ZERO };
-        let delays = &shared.spec.lock_delays;
+        let delays = &shared.plan.lock_delays;
         let Some(at) = delays.iter().position(|it| it.before == *place) else {
             return Duration::ZERO;
         };

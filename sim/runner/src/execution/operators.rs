@@ -36,13 +36,13 @@ pub(crate) struct OperatorNode {
 
 impl PlanRunner {
     pub(super) fn start_operators(&self) {
-        for number in 1..=self.shared.spec.operators.len() as u32 {
+        for number in 1..=self.shared.plan.operators.len() as u32 {
             let (lab, shared, run) = (self.lab.clone(), self.shared.clone(), self.protocol.clone());
             let booter: BootFn = Arc::new(move |env| {
                 let operator = OperatorNode { env, lab: lab.clone() };
                 Box::pin(operator.run_all(number, shared.clone(), run.clone()))
             });
-            let node = self.shared.spec.operator_node(number);
+            let node = self.shared.plan.operator_node(number);
             self.lab.add_node(node, DiskConditions::default(), booter);
             self.lab.execute(SimCommand::Boot { node });
         }
@@ -92,7 +92,7 @@ impl PlanRunner {
 impl OperatorNode {
     async fn run_all(self, number: u32, shared: Arc<Shared>, protocol: Arc<dyn ProtocolRun>) {
         let mut unfinished = None;
-        for command in &shared.spec.operators[number as usize - 1].commands {
+        for command in &shared.plan.operators[number as usize - 1].commands {
             self.lab.sleep(command.after.0).await;
             self.relink(command, |from, to| SimCommand::Cut { from, to });
             let mut result = self.attempt(&protocol, command, true).await;
@@ -112,7 +112,7 @@ impl OperatorNode {
             }
         }
         shared.operator_finished();
-        if let Some(command) = unfinished.filter(|_| shared.spec.is_strict()) {
+        if let Some(command) = unfinished.filter(|_| shared.plan.is_strict()) {
             self.repeat_in_ending(&shared, &protocol, command).await;
         }
     }

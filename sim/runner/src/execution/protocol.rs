@@ -39,7 +39,7 @@ pub trait ProtocolRun: Send + Sync {
         runner: &mut PlanRunner,
     ) -> LocalBoxFuture<'_, Result<(), Stop>>;
 
-    /// Continues a [strict](sim_model::RunSpec::is_strict) run after its final phase.
+    /// Continues a [strict](sim_model::plan::Plan::is_strict) run after its final phase.
     fn strict_ending(
         self: Arc<Self>,
         _runner: &mut PlanRunner,

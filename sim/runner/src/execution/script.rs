@@ -547,7 +547,7 @@ impl PlanRunner {
         let on = self.resolve_and_log(on);
         // A file system frees the room of a truncated file without waiting for a sync.
         let has_size =
-            self.shared.spec.settings.contains_key(labrpc::settings::DISK_ROOM_LEFT.name);
+            self.shared.plan.settings.contains_key(labrpc::settings::DISK_ROOM_LEFT.name);
         let version = if has_size { DiskVersion::Current } else { DiskVersion::Durable };
         let largest = |runner: &PlanRunner| {
             on.iter().map(|node| (runner.used_bytes(node, version), node)).max()

@@ -8,9 +8,8 @@ use super::servers::Started;
 use crate::monitor::Monitored;
 use labrpc::sim::{DurationRange, NodeSet, SimCommand, SimHandle};
 use labrpc::{NodeId, Reseed, Rng, Term, Time, lock};
-use sim_model::RunSpec;
 use sim_model::plan::{KvOp, Plan};
-use sim_model::system::{SystemOptions, SystemUnderTest};
+use sim_model::system::{System, SystemOptions};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::poll_fn;
@@ -33,10 +32,8 @@ struct Requests {
 
 /// The state of a run that its tasks share.
 pub struct Shared {
-    pub spec: RunSpec,
-    /// That of `spec`.
     pub plan: Arc<Plan>,
-    pub system: Arc<dyn SystemUnderTest>,
+    pub system: System,
     /// The options of `system`, kept here because building them allocates.
     pub options: SystemOptions,
     /// The servers that plans can select as leaders.
@@ -70,13 +67,11 @@ pub struct Shared {
 }
 
 impl Shared {
-    pub fn new(system: Arc<dyn SystemUnderTest>, spec: RunSpec, redraw: Option<Reseed>) -> Shared {
-        let plan = spec.plan.clone();
+    pub fn new(system: System, plan: Arc<Plan>, redraw: Option<Reseed>) -> Shared {
         Shared {
-            busy_operators: AtomicU32::new(spec.operators.len() as u32),
+            busy_operators: AtomicU32::new(plan.operators.len() as u32),
             unfinished_changes: AtomicU32::new(0),
             changes_resume: AtomicBool::new(false),
-            spec,
             redraw,
             options: system.options(),
             system,

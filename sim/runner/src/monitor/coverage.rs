@@ -5,7 +5,7 @@ use crate::reports::ClientReport;
 use labrpc::sim::{DiskAct, DropReason, NodeSet, Observed, Packet, SendOutcome, SimCommand};
 use labrpc::{EntryPayload, Event, Kind, NodeId, Time};
 use sim_model::plan::{MessageClass, Plan};
-use sim_model::system::SystemUnderTest;
+use sim_model::system::System;
 use sim_oracle::pairs::{ACTIVITIES, Activity, IDLE_RUN, STRIKES, Strike, mark_of_pair};
 
 /// An activity counts for this many nanoseconds after each sign of it: about two round trips.
@@ -45,7 +45,7 @@ pub struct RunCoverage {
 }
 
 impl RunCoverage {
-    pub fn new(plan: &Plan, system: &dyn SystemUnderTest) -> RunCoverage {
+    pub fn new(plan: &Plan, system: &System) -> RunCoverage {
         let mut signs = Vec::new();
         for (class, activity) in SIGNS {
             signs.extend(system.kinds(class).iter().map(|kind| (*kind, activity)));

@@ -15,11 +15,8 @@ use labrpc::{Event, settings};
 use labrpc::{NodeId, Time};
 use sim_check::lin;
 use sim_check::{ExecutedCall, check_hinted, check_store};
-use sim_model::RunSpec;
 use sim_model::plan::Plan;
-use sim_model::system::{
-    CheckFailures, MessageSummary, RunChecker, SystemOptions, SystemUnderTest,
-};
+use sim_model::system::{CheckFailures, MessageSummary, RunChecker, System, SystemOptions};
 use sim_oracle::{Violation, runner_violation};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -28,11 +25,9 @@ const RECENT: usize = 256;
 
 /// The state of a monitor that does not depend on the protocol.
 pub struct RunLedger {
-    pub system: Arc<dyn SystemUnderTest>,
+    pub system: System,
     /// The options of `system`, kept here because building them allocates.
     pub options: SystemOptions,
-    pub spec: RunSpec,
-    /// That of `spec`.
     pub plan: Arc<Plan>,
     /// The time of the latest event that was checked.
     pub stamp: EventTime,
@@ -62,32 +57,30 @@ pub struct RunLedger {
 
 impl RunLedger {
     pub fn new(
-        system: Arc<dyn SystemUnderTest>,
-        spec: RunSpec,
+        system: System,
+        plan: Arc<Plan>,
         record: Record,
         narrator: &'static dyn Narrator,
     ) -> RunLedger {
-        let plan = spec.plan.clone();
         RunLedger {
             stamp: EventTime { at: Time::ZERO, nth: 0 },
             violation: None,
             linearizability: None,
             history: HistoryRecorder::default(),
-            coverage: RunCoverage::new(&plan, &*system),
+            coverage: RunCoverage::new(&plan, &system),
             disk_faults: DiskFaults::default(),
             waiters: Waiters::default(),
-            triggers: Triggers::new(&spec, &*system),
+            triggers: Triggers::new(&plan, &system),
             recording: (record != Record::Nothing)
                 .then(|| Recording::new(system.clone(), plan.clone(), narrator)),
             sample_one_in: if let Record::WithSamples(n) = record { Some(n) } else { None },
             options: system.options(),
             ever_damaged: BTreeSet::new(),
-            checkers: system.checkers(&spec.to_plan()),
+            checkers: system.checkers(&plan),
             recently_sent: [(0, None); RECENT],
             second_process: plan.spare_node(),
             traffic: None,
             system,
-            spec,
             plan,
         }
     }
@@ -226,7 +219,7 @@ impl RunLedger {
     fn check_halt(&mut self, node: NodeId, why: &str) {
         let is_excused = self.ever_damaged.contains(&node)
             || self.disk_faults.failed_since_boot().contains(node);
-        if self.spec.settings.contains_key(settings::DISK_ROOM_LEFT.name) && !is_excused {
+        if self.plan.settings.contains_key(settings::DISK_ROOM_LEFT.name) && !is_excused {
             let check = if why.contains("the disk is full") { "room-kept" } else { "healthy-disk" };
             if !(why.contains("removed from the ring") && self.may_be_removed(node)) {
                 self.violate(runner_violation(check, format!("{node} stops: {why}"), self.stamp));
@@ -237,14 +230,14 @@ impl RunLedger {
     /// A node must stop when it learns that an operator has removed it from its ring.
     fn may_be_removed(&self, node: NodeId) -> bool {
         use sim_model::{Procedure::Ring, RingProcedure::Remove};
-        let mut commands = self.spec.operators.iter().flat_map(|operator| &operator.commands);
+        let mut commands = self.plan.operators.iter().flat_map(|operator| &operator.commands);
         commands
             .any(|it| matches!(&it.run, Ring(Remove { servers, .. }) if servers.contains(&node)))
     }
 
     #[cold]
     fn check_repair(&mut self, node: NodeId, why: &str) {
-        if self.spec.settings.get(settings::REPAIR_NEEDS_DAMAGE.name) == Some(&1)
+        if self.plan.settings.get(settings::REPAIR_NEEDS_DAMAGE.name) == Some(&1)
             && !self.ever_damaged.contains(&node)
         {
             let detail = format!("{node} repairs itself, but no fault has damaged its disk: {why}");
@@ -254,7 +247,7 @@ impl RunLedger {
 
     /// An operation of this client has failed, as `failure` describes.
     pub fn report_failure(&mut self, client: u32, failure: &str) {
-        if self.spec.settings.get(settings::STEADY_CLIENT.name) == Some(&client.into()) {
+        if self.plan.settings.get(settings::STEADY_CLIENT.name) == Some(&client.into()) {
             let detail = format!("{failure}, but all its operations must succeed");
             let lesson = "Find the requests for this operation. A full store must still serve \
                           reads and deletes, and must notice when deletes free up space.";

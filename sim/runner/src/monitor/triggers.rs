@@ -4,9 +4,9 @@ use crate::reports::ClientReport;
 use labrpc::settings;
 use labrpc::sim::{EventTime, NodeSet, Observed, Packet};
 use labrpc::{EntryPayload, Event, Kind, NodeId, Reseed, Rng, Role, ShardChange};
-use sim_model::RunSpec;
+use sim_model::plan::Plan;
 use sim_model::plan::TriggerEvent;
-use sim_model::system::{MessageClass, SystemUnderTest};
+use sim_model::system::{MessageClass, System};
 use std::collections::VecDeque;
 use std::task::Waker;
 
@@ -59,9 +59,8 @@ pub struct Triggers {
 }
 
 impl Triggers {
-    pub fn new(spec: &RunSpec, system: &dyn SystemUnderTest) -> Triggers {
-        let plan = &spec.plan;
-        let from_millis = settings::TRIGGERS_FROM_MILLIS.get(&spec.tuning(&[])).unwrap_or(0);
+    pub fn new(plan: &Plan, system: &System) -> Triggers {
+        let from_millis = settings::TRIGGERS_FROM_MILLIS.get(&plan.tuning(&[])).unwrap_or(0);
         let armed = plan.triggers.iter().zip(0u32..).map(|(trigger, number)| Armed {
             event: trigger.on,
             kinds: match trigger.on {

@@ -16,7 +16,7 @@ use labrpc::sim::{AnyReport, DiskAct, DropReason, Observed, Packet, SendOutcome,
 use labrpc::{Direction, Event, Index, Kind, NodeId, SourceLine, Time};
 use sim_model::plan::Plan;
 use sim_model::system::ring::{RingState, RingStep};
-use sim_model::system::{DurableChange, LogStep, MessageSummary, SystemUnderTest};
+use sim_model::system::{DurableChange, LogStep, MessageSummary, System};
 use sim_model::{CodeAct, CodeRemark};
 use sim_oracle::ring::RingClientStep;
 use sim_oracle::{Configuration, GhostServer, MarkSet};
@@ -49,7 +49,7 @@ pub enum Record {
 /// All events of a run: see [`RunReport::timeline`](super::RunReport::timeline).
 #[derive(Clone)]
 pub struct Recording {
-    system: Arc<dyn SystemUnderTest>,
+    system: System,
     plan: Arc<Plan>,
     pub(super) narrator: &'static dyn Narrator,
     /// The full chunks.
@@ -157,7 +157,7 @@ pub enum Insight {
 
 impl Recording {
     pub(super) fn new(
-        system: Arc<dyn SystemUnderTest>,
+        system: System,
         plan: Arc<Plan>,
         narrator: &'static dyn Narrator,
     ) -> Recording {

@@ -2,13 +2,13 @@
 
 use history::History;
 use sim_model::plan::Plan;
-use sim_model::system::SystemUnderTest;
+use sim_model::system::System;
 use timeline::text::TraceLevel;
 
 /// The wording of one protocol. It has no state, so a recording can keep it.
 pub trait Narrator: Send + Sync {
     /// Whether the history of the clients must be linearizable.
-    fn promises_linearizability(&self, system: &dyn SystemUnderTest) -> bool;
+    fn promises_linearizability(&self, system: &System) -> bool;
 
     /// The number of the client that uses this process id in the history.
     fn client_of(&self, _plan: &Plan, process: u32) -> u32 {
@@ -16,7 +16,7 @@ pub trait Narrator: Send + Sync {
     }
 
     /// Describes a command in the log of a group. The text begins with a space, or is empty.
-    fn command_text(&self, _system: &dyn SystemUnderTest, _group: u32, _command: &[u8]) -> String {
+    fn command_text(&self, _system: &System, _group: u32, _command: &[u8]) -> String {
         String::new()
     }
 

@@ -11,7 +11,7 @@ use labrpc::sim::{DiskAct, DropReason};
 use labrpc::{Direction, Event, Index, Kind, NodeId, Term};
 use sim_model::UserProgram;
 use sim_model::plan::Plan;
-use sim_model::system::front_end::front_end;
+use sim_model::system::System;
 use sim_model::system::kv::LogPosition;
 use sim_model::system::ring::RingStep;
 use sim_model::system::{DurableChange, MessageClass, Wording};
@@ -79,7 +79,7 @@ impl Recording {
 
     /// Whether the history of the clients must be linearizable.
     pub(crate) fn promises_linearizability(&self) -> bool {
-        self.narrator.promises_linearizability(&*self.system)
+        self.narrator.promises_linearizability(&self.system)
     }
 }
 
@@ -164,7 +164,7 @@ impl<'a> TimelineBuilder<'a> {
             Occurrence::Emitted(ref event) => {
                 let Recording { narrator, system, .. } = self.recording;
                 let group = self.plan.group_of(node).unwrap_or(1);
-                let describe = |it: &[u8]| narrator.command_text(&**system, group, it);
+                let describe = |it: &[u8]| narrator.command_text(system, group, it);
                 self.servers[lane].translate(lane, event, describe)
             }
             Occurrence::Timer => event(Timer, "timer", vec![]),
@@ -249,7 +249,7 @@ impl<'a> TimelineBuilder<'a> {
         let system = &self.recording.system;
         let is_of_raft = [Append, Install, VoteRequest].map(|it| system.kinds(it).contains(&kind));
         system.wording().is_some()
-            && front_end(&**system).has_own_calls()
+            && matches!(system, System::BlackBox(_))
             && is_of_raft == [false; 3]
     }
 

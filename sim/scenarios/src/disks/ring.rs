@@ -45,7 +45,7 @@ pub(super) fn swarm(builder: &mut PlanBuilder) -> Plan {
         plan.sampled.push(format!("{members} members, writes with {quorums}, and {spare} joins"));
         filling.run(&mut plan, WRITER, KvOp::UseQuorums(quorums));
         filling.fill(&mut plan, "");
-        add_join(builder, &mut rng, spare);
+        add_join(&mut plan, &mut rng, spare);
     } else {
         filling.fill(&mut plan, "");
         filling.make_room(&mut plan);
@@ -56,9 +56,9 @@ pub(super) fn swarm(builder: &mut PlanBuilder) -> Plan {
 
 /// Only the new server gets keys, and it has free space. So the command must succeed, however full
 /// the others are by then. The retries outlast the faults.
-fn add_join(builder: &mut PlanBuilder, rng: &mut Rng, server: NodeId) {
+fn add_join(plan: &mut Plan, rng: &mut Rng, server: NodeId) {
     if rng.chance(500_000) {
-        builder.spec.set(settings::RING_HANDOFF_BYTES.name, size_between(rng, 500, 2_000));
+        plan.set(settings::RING_HANDOFF_BYTES.name, size_between(rng, 500, 2_000));
     }
     let run = RingProcedure::Join { server, virtual_nodes: *rng.pick(&[4, 16, 64]) };
     let after = SimDuration::millis(rng.in_range(10_000..=30_000));
@@ -68,7 +68,7 @@ fn add_join(builder: &mut PlanBuilder, rng: &mut Rng, server: NodeId) {
         expect_success: true,
         ..OperatorCommand::new(after, Procedure::Ring(run))
     };
-    builder.spec.operators.push(Operator { commands: vec![join] });
+    plan.operators.push(Operator { commands: vec![join] });
 }
 
 impl Filling {

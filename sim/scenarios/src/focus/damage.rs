@@ -12,7 +12,6 @@ use crate::nemesis::{NemesisSteps, crash, frequent_snapshots, it};
 use labrpc::Rng;
 use labrpc::settings;
 use labrpc::sim::{DurationRange, SimDuration};
-use sim_model::RunSpec;
 use sim_model::kit::bounds::BoundSteps;
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::kit::dsl::idle_client;
@@ -43,7 +42,7 @@ fn install(builder: &mut PlanBuilder, plan: &mut Plan, _: SimDuration) {
     let has_files = builder.abilities.engines || builder.ring.is_some();
     for setting in [settings::DAMAGE_IS_UNREADABLE, settings::DAMAGE_WHILE_SERVING] {
         if has_files && builder.supports(setting.name) && rng.chance(500_000) {
-            builder.spec.set(setting.name, 1);
+            plan.set(setting.name, 1);
         }
     }
     if builder.ring.is_some() {
@@ -147,7 +146,7 @@ fn damage_service(builder: &mut PlanBuilder, plan: &mut Plan) {
             interrupt_transfers(rng, plan);
         }
         if plan.knobs.engines != Memory && rng.chance(700_000) {
-            damage_pages(rng, plan, &builder.spec);
+            damage_pages(rng, plan);
             await_repair(plan, &group);
         }
         damage_visibly(rng, plan, 0);
@@ -192,8 +191,8 @@ fn await_repair(plan: &mut Plan, group: &Selector) {
 }
 
 /// Damage that shows only when a page is read. The victim then leads, and serves those that lag.
-fn damage_pages(rng: &mut Rng, plan: &mut Plan, spec: &RunSpec) {
-    if !spec.settings.contains_key(settings::DAMAGE_WHILE_SERVING.name) {
+fn damage_pages(rng: &mut Rng, plan: &mut Plan) {
+    if !plan.settings.contains_key(settings::DAMAGE_WHILE_SERVING.name) {
         plan.power_off(victim());
     }
     for _ in 0..rng.in_range(1..=3) {

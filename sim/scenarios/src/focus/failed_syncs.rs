@@ -20,7 +20,7 @@ pub(super) const FOCUS: Focus = Focus {
 };
 
 fn install(builder: &mut PlanBuilder, plan: &mut Plan, duration: SimDuration) {
-    builder.spec.set(settings::FAILED_SYNC_KEEPS_CACHE.name, 1);
+    plan.set(settings::FAILED_SYNC_KEEPS_CACHE.name, 1);
     plan.disk = faults::disk(builder);
     if builder.abilities.engines && builder.rng.chance(900_000) {
         plan.knobs.engines =

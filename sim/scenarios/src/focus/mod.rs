@@ -77,7 +77,7 @@ pub(crate) fn install(builder: &mut PlanBuilder, plan: &mut Plan, duration: SimD
     sim_model::kit::small_limits::vary_engine(builder, plan);
     for setting in SETTINGS {
         if !builder.supports(setting.name) {
-            builder.spec.unset(setting.name);
+            plan.unset(setting.name);
         }
     }
     if plan.script.is_empty() {

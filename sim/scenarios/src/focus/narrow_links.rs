@@ -34,7 +34,7 @@ fn install(builder: &mut PlanBuilder, plan: &mut Plan, duration: SimDuration) {
     let size = rate / 40;
     plan.net.bandwidth = Some(rate);
     let queue_bytes = size_between(&mut builder.rng, 2 * size, 16 * size);
-    builder.spec.set(settings::LINK_QUEUE_BYTES.name, queue_bytes);
+    plan.set(settings::LINK_QUEUE_BYTES.name, queue_bytes);
     plan.sampled.push(format!("links of {rate} bytes/s, values of about {size} bytes"));
     let mut calm = SimDuration::secs(1);
     let mut end = duration;
@@ -59,9 +59,9 @@ fn choose_knobs(builder: &mut PlanBuilder, plan: &mut Plan, size: u64) {
     let rng = &mut builder.rng;
     // The cost of a run grows with the copies of the data.
     plan.servers = if plan.groups == 1 { 3 } else { plan.servers };
-    builder.spec.set(settings::APPEND_BYTES.name, size);
-    builder.spec.set(settings::PAGE_BYTES.name, size);
-    builder.spec.set(settings::SNAPSHOT_PATIENCE.name, rng.in_range(5..=7));
+    plan.set(settings::APPEND_BYTES.name, size);
+    plan.set(settings::PAGE_BYTES.name, size);
+    plan.set(settings::SNAPSHOT_PATIENCE.name, rng.in_range(5..=7));
     let knobs = &mut plan.knobs;
     let usual = Knobs::default();
     let size = size as u32;
@@ -79,7 +79,7 @@ fn choose_knobs(builder: &mut PlanBuilder, plan: &mut Plan, size: u64) {
         knobs.snapshot_every = rng.chance(900_000).then_some(15);
         knobs.snapshot_ballast = size * rng.in_range(30..=40) as u32;
         // Otherwise a follower that lacks one entry may need the next snapshot too.
-        builder.spec.set(settings::RAFT_RETAINED_BYTES.name, (12 * size).into());
+        plan.set(settings::RAFT_RETAINED_BYTES.name, (12 * size).into());
     }
 }
 

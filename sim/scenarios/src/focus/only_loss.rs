@@ -39,7 +39,7 @@ pub(super) fn lose_only_one(builder: &mut PlanBuilder, plan: &mut Plan) -> bool 
             plan.lose(name, class, Selector::All, Selector::All);
         }
         on_all_keys(plan, put);
-        builder.spec.set(settings::RING_LOST_SERVER.name, 1);
+        plan.set(settings::RING_LOST_SERVER.name, 1);
         plan.power_off(who);
         plan.invoke(client, KvOp::SetVirtualNodes { server: 1, count: 0, range: None });
         (0..3).for_each(|_| on_all_keys(plan, get));

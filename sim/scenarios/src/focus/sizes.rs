@@ -10,7 +10,6 @@ use kvapi::{MAX_BATCH_BYTES, MAX_KEY, MAX_VALUE};
 use labrpc::Rng;
 use labrpc::settings;
 use labrpc::sim::SimDuration;
-use sim_model::RunSpec;
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::kit::small_limits::{self, size_between};
 use sim_model::plan::{Engines, KvOp, Op, Plan, PlannedOp};
@@ -31,7 +30,7 @@ fn install(builder: &mut PlanBuilder, plan: &mut Plan, duration: SimDuration) {
     if builder.abilities.engines {
         choose_engines(builder, plan);
         if builder.abilities.transactions && builder.rng.chance(100_000) {
-            return cross_fixed_limits(plan, &mut builder.spec, duration);
+            return cross_fixed_limits(plan, duration);
         }
     }
     small_limits::lower(builder, plan);
@@ -52,7 +51,7 @@ fn install(builder: &mut PlanBuilder, plan: &mut Plan, duration: SimDuration) {
         plan.knobs.change_log_bytes = size_between(rng, 500, 3_000) as u32;
         let pages = (0..60).map(|_| read_page(rng, builder.abilities.transactions)).collect();
         add_steady_client(plan, duration, pages);
-        limit_receipts(rng, plan, &mut builder.spec);
+        limit_receipts(rng, plan);
     }
     for op in plan.clients.iter_mut().flat_map(|client| &mut client.ops) {
         if let Op::Write { size, .. } = op {
@@ -74,8 +73,8 @@ fn choose_engines(builder: &mut PlanBuilder, plan: &mut Plan) {
     knobs.buffer_bytes = size_between(rng, 3_000, 20_000) as u32;
     knobs.chunk = size_between(rng, 128, 4_000) as u32;
     if rng.chance(500_000) {
-        builder.spec.set(settings::SCRUB_PAUSE_MILLIS.name, rng.in_range(500..=3_000));
-        builder.spec.set(settings::SCRUB_STEP_BYTES.name, size_between(rng, 100, 2_000));
+        plan.set(settings::SCRUB_PAUSE_MILLIS.name, rng.in_range(500..=3_000));
+        plan.set(settings::SCRUB_STEP_BYTES.name, size_between(rng, 100, 2_000));
     }
 }
 
@@ -108,11 +107,11 @@ fn read_page(rng: &mut Rng, can_watch: bool) -> KvOp {
 }
 
 /// Only one client repeats its appends. Others could evict its receipt before the repetition.
-fn limit_receipts(rng: &mut Rng, plan: &mut Plan, spec: &mut RunSpec) {
+fn limit_receipts(rng: &mut Rng, plan: &mut Plan) {
     if plan.groups == 1 {
         return;
     }
-    spec.set(settings::RECEIPTS.name, rng.in_range(1..=3));
+    plan.set(settings::RECEIPTS.name, rng.in_range(1..=3));
     for (nth, client) in plan.clients.iter_mut().enumerate() {
         for op in &mut client.ops {
             if let Op::Kv { op, .. } = op
@@ -130,7 +129,7 @@ fn limit_receipts(rng: &mut Rng, plan: &mut Plan, spec: &mut RunSpec) {
 
 /// The largest key, value and reply belong to the interface of a store, and a block of checksums
 /// to the format of the disk engine. They are no settings, so the data has to be as large.
-fn cross_fixed_limits(plan: &mut Plan, spec: &mut RunSpec, duration: SimDuration) {
+fn cross_fixed_limits(plan: &mut Plan, duration: SimDuration) {
     let key = "z".repeat(MAX_KEY);
     let append = |value: &str| KvOp::Append { key: key.clone(), value: value.into() };
     let read = KvOp::txn(vec![PlannedOp::get(&key); MAX_BATCH_BYTES / MAX_VALUE + 1]);
@@ -138,7 +137,7 @@ fn cross_fixed_limits(plan: &mut Plan, spec: &mut RunSpec, duration: SimDuration
     let delete = KvOp::Delete { key: key.clone() };
     let ops = vec![write, append("1"), append("2"), read, delete];
     add_steady_client(plan, SimDuration(duration.0 / 2), ops);
-    spec.unset(settings::SCRUB_PAUSE_MILLIS.name);
+    plan.unset(settings::SCRUB_PAUSE_MILLIS.name);
     let knobs = &mut plan.knobs;
     (knobs.chunk, knobs.shard_chunk, knobs.transfer_rate) = (300_000, 300_000, None);
     (knobs.snapshot_bytes, knobs.buffer_bytes) = (Some(20_000), 1 << 20);

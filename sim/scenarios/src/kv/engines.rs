@@ -100,7 +100,7 @@ fn cluster_on_disk(builder: &mut PlanBuilder) -> Plan {
     plan.knobs.engines = Engines::Disk;
     plan.knobs.snapshot_bytes = Some(500);
     (plan.knobs.cache_bytes, plan.knobs.buffer_bytes, plan.knobs.chunk) = (16 << 10, 2_000, 256);
-    sim_model::kit::small_limits::vary_engine(builder, &plan);
+    sim_model::kit::small_limits::vary_engine(builder, &mut plan);
     plan
 }
 
@@ -164,8 +164,8 @@ fn interrupted_conversion(builder: &mut PlanBuilder) -> Plan {
     let mut plan = cluster_with_elections(builder);
     plan.disk = DiskConditions { keep: 400_000, tear: 400_000, ..plan.disk };
     if builder.supports(settings::EARLIER_ENGINE_BOOTS.name) {
-        builder.spec.set(settings::EARLIER_ENGINE_BOOTS.name, 1);
-        builder.spec.set(settings::COPY_CHUNK_BYTES.name, 3_000);
+        plan.set(settings::EARLIER_ENGINE_BOOTS.name, 1);
+        plan.set(settings::COPY_CHUNK_BYTES.name, 3_000);
     }
     fill(&mut plan, VALUE);
     for server in 1..=3 {
@@ -239,7 +239,7 @@ fn replaced_transfer(builder: &mut PlanBuilder) -> Plan {
 fn resumed_transfer(builder: &mut PlanBuilder) -> Plan {
     let mut plan = cluster_on_disk(builder);
     // A conversion discards a partly received snapshot.
-    builder.spec.unset(settings::EARLIER_ENGINE_BOOTS.name);
+    plan.unset(settings::EARLIER_ENGINE_BOOTS.name);
     start_transfer(&mut plan, 4_000);
     // The transfer takes more than two seconds. To start it again would take as long.
     plan.sleep_millis(1_900).power_off(s(3)).boot(s(3));

@@ -17,15 +17,14 @@ pub(super) fn add_to_some(builder: &mut PlanBuilder, plan: &mut Plan) {
     if !rng.chance(250_000) {
         return;
     }
-    let spec = &mut builder.spec;
-    spec.set(settings::ROOM_MARGIN_BYTES.name, MARGIN);
-    spec.set(settings::DISK_ROOM_LEFT.name, rng.in_range(MARGIN / 2..=MARGIN * 5 / 4));
+    plan.set(settings::ROOM_MARGIN_BYTES.name, MARGIN);
+    plan.set(settings::DISK_ROOM_LEFT.name, rng.in_range(MARGIN / 2..=MARGIN * 5 / 4));
     // A server that changes its engine needs space for a second copy in order to start.
-    if spec.settings.get(settings::RING_ENGINES.name) == Some(&2) {
-        spec.set(settings::RING_ENGINES.name, 1);
+    if plan.settings.get(settings::RING_ENGINES.name) == Some(&2) {
+        plan.set(settings::RING_ENGINES.name, 1);
     }
     // These two fail without free space. The others wait for it.
-    for command in spec.operators.iter_mut().flat_map(|operator| &mut operator.commands) {
+    for command in plan.operators.iter_mut().flat_map(|operator| &mut operator.commands) {
         use RingProcedure::{Leave, Restore};
         command.expect_success &=
             !matches!(command.run, Procedure::Ring(Leave { .. } | Restore { .. }));

@@ -133,7 +133,7 @@ fn swarm(builder: &mut PlanBuilder) -> Plan {
     let mut plan = sample_ring(builder);
     let abilities = builder.ring_abilities;
     sample_clients(&mut builder.rng, &mut plan, abilities);
-    sample_storage(builder, &plan);
+    sample_storage(builder, &mut plan);
     if crate::focus::install(builder, &mut plan, DURATION) {
         return plan;
     }
@@ -163,7 +163,7 @@ fn swarm(builder: &mut PlanBuilder) -> Plan {
         lose_disk(rng, &mut plan);
     }
     sample_losses(builder, &mut plan);
-    coarsen_clocks(builder, &plan);
+    coarsen_clocks(builder, &mut plan);
     small_limits::add_to_some(builder, &mut plan);
     plan.sleep(DURATION);
     plan
@@ -171,12 +171,12 @@ fn swarm(builder: &mut PlanBuilder) -> Plan {
 
 /// Real clocks seldom give two writes the same timestamp, so most runs with last-writer-wins get
 /// coarse ones.
-fn coarsen_clocks(builder: &mut PlanBuilder, plan: &Plan) {
+fn coarsen_clocks(builder: &mut PlanBuilder, plan: &mut Plan) {
     let mut rng = builder.separate_rng("coarse clocks");
     let is_lww = |op: &KvOp| matches!(op, KvOp::Put { key, .. } if key.starts_with(LWW_PREFIX));
     let name = settings::RING_CLOCK_STEP_NANOS.name;
     if plan.service_ops().into_iter().any(is_lww) && builder.supports(name) && rng.chance(700_000) {
-        builder.spec.set(name, rng.in_range(1..=20) * 100_000_000);
+        plan.set(name, rng.in_range(1..=20) * 100_000_000);
     }
 }
 

@@ -4,7 +4,6 @@
 use labrpc::Rng;
 use labrpc::settings;
 use labrpc::sim::SimDuration;
-use sim_model::RunSpec;
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::kit::faults::in_sequence;
 use sim_model::kit::small_limits::{size_between, vary_engine};
@@ -13,15 +12,15 @@ use sim_model::plan::{Action, KvOp, Plan, Selector};
 /// The records of a disk engine begin after its two headers.
 const HEADERS: u64 = 8 << 10;
 
-pub(super) fn sample_storage(builder: &mut PlanBuilder, plan: &Plan) {
+pub(super) fn sample_storage(builder: &mut PlanBuilder, plan: &mut Plan) {
     let mut rng = builder.separate_rng("engines of the ring");
     if builder.supports(settings::RING_ENGINES.name) && rng.chance(500_000) {
-        builder.spec.set(settings::RING_ENGINES.name, *rng.pick(&[1, 1, 2]));
-        builder.spec.set(settings::RING_BUFFER_BYTES.name, size_between(&mut rng, 2_000, 32_000));
+        plan.set(settings::RING_ENGINES.name, *rng.pick(&[1, 1, 2]));
+        plan.set(settings::RING_BUFFER_BYTES.name, size_between(&mut rng, 2_000, 32_000));
         vary_engine(builder, plan);
     }
     if builder.supports(settings::RING_OLD_COPIES.name) {
-        builder.spec.set(settings::RING_OLD_COPIES.name, 1);
+        plan.set(settings::RING_OLD_COPIES.name, 1);
     }
 }
 
@@ -37,10 +36,10 @@ pub(super) fn sample_losses(builder: &mut PlanBuilder, plan: &mut Plan) {
     let can_spare_one = members > ring.n + leaves.count() as u32;
     match rng.below(10) {
         0..=2 if builder.supports(settings::RING_LOST_SERVER.name) && can_spare_one => {
-            lose_member(&mut rng, plan, &mut builder.spec, server);
+            lose_member(&mut rng, plan, server);
         }
         3..=4 if builder.supports(settings::RING_ENGINES.name) => {
-            damage_checkpoint(&mut rng, plan, &builder.spec, server)
+            damage_checkpoint(&mut rng, plan, server)
         }
         5 if builder.supports(settings::RING_OLD_COPIES.name) => {
             restore_late(&mut rng, plan, server)
@@ -50,7 +49,7 @@ pub(super) fn sample_losses(builder: &mut PlanBuilder, plan: &mut Plan) {
 }
 
 /// The server may still run when the others remove it, and it returns in the end.
-fn lose_member(rng: &mut Rng, plan: &mut Plan, spec: &mut RunSpec, server: u32) {
+fn lose_member(rng: &mut Rng, plan: &mut Plan, server: u32) {
     let who = Selector::s(server);
     let at = rng.in_range(1_000_000..=7_000_000);
     plan.sampled.push(format!("faults: {who} is lost, and the others remove it"));
@@ -60,14 +59,14 @@ fn lose_member(rng: &mut Rng, plan: &mut Plan, spec: &mut RunSpec, server: u32) 
     };
     in_sequence(&mut plan.faults)(at, loss);
     let removal = KvOp::SetVirtualNodes { server, count: 0, range: None };
-    spec.set(settings::RING_LOST_SERVER.name, server.into());
+    plan.set(settings::RING_LOST_SERVER.name, server.into());
     plan.invoke_at(SimDuration::micros(at + size_between(rng, 10_000, 3_000_000)), removal);
 }
 
-fn damage_checkpoint(rng: &mut Rng, plan: &mut Plan, spec: &RunSpec, server: u32) {
+fn damage_checkpoint(rng: &mut Rng, plan: &mut Plan, server: u32) {
     let who = Selector::s(server);
     plan.sampled.push(format!("faults: the checkpoint of {who} is damaged"));
-    let (file, offset) = match spec.settings.get(settings::RING_ENGINES.name) {
+    let (file, offset) = match plan.settings.get(settings::RING_ENGINES.name) {
         Some(_) => ("state-", HEADERS + size_between(rng, 64, 4_000)),
         None => ("snap-", rng.below(200)),
     };

@@ -9,10 +9,11 @@ pub(crate) mod story;
 mod targeted;
 
 use sim_model::kit::Suite;
-use sim_model::system::ring::{RingSystem, RingUnderTest};
+use sim_model::system::System;
+use sim_model::system::ring::RingSystem;
 use std::sync::Arc;
 
 /// The suite of a ring.
 pub fn suite(system: Arc<dyn RingSystem>) -> Suite {
-    Suite::of(Arc::new(RingUnderTest(system)), load::SCENARIOS.iter().chain(targeted::SCENARIOS))
+    Suite::of(System::Ring(system), load::SCENARIOS.iter().chain(targeted::SCENARIOS))
 }

@@ -32,10 +32,10 @@ fn swarm(builder: &mut PlanBuilder) -> Plan {
     plan.sampled.push(format!("operators: {about}"));
     sample_clients(&mut builder.rng, &mut plan, builder.ring_abilities);
     add_lasting_keys(&mut plan);
-    sample_storage(builder, &plan);
-    builder.spec.set(settings::EXPECT_REST.name, 1);
+    sample_storage(builder, &mut plan);
+    plan.set(settings::EXPECT_REST.name, 1);
     if builder.rng.chance(700_000) {
-        builder.spec.set(settings::PAGE_ITEMS.name, size_between(&mut builder.rng, 2, 16));
+        plan.set(settings::PAGE_ITEMS.name, size_between(&mut builder.rng, 2, 16));
     }
     let mut servers = Vec::from_iter((1..plan.servers).map(NodeId));
     builder.rng.shuffle(&mut servers);
@@ -132,7 +132,7 @@ impl OperatorStage<'_> {
     }
 
     pub(super) fn add_operator(&mut self, commands: Vec<OperatorCommand>) {
-        self.builder.spec.operators.push(Operator { commands });
+        self.plan.operators.push(Operator { commands });
     }
 
     pub(super) fn spread(&mut self) -> RingProcedure {

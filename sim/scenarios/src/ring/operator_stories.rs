@@ -259,7 +259,7 @@ fn lose_all(name: &str, from: Selector, classes: &[MessageClass]) -> Action {
 fn slow_move(stage: &mut OperatorStage<'_>) {
     let window = stage.rng().in_range(160..=600);
     let at = stage.rng().in_range(2_000..=3_000);
-    stage.builder.spec.set(settings::RING_HANDOFF_BYTES.name, window);
+    stage.plan.set(settings::RING_HANDOFF_BYTES.name, window);
     let knobs = &mut stage.plan.knobs.ring;
     knobs.quorums = RingQuorums { r: 1, w: knobs.n, sloppy: false };
     stage.plan.sampled.push(format!("instead: {}", knobs.quorums));

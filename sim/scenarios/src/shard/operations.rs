@@ -58,11 +58,11 @@ fn swarm(builder: &mut PlanBuilder) -> Plan {
     plan.knobs.change_log_bytes = *rng.pick(&[2_000, 1 << 20, 1 << 20]);
     plan.knobs.engines = if rng.chance(150_000) { Engines::Disk } else { Engines::Memory };
     if rng.chance(600_000) {
-        builder.spec.set(settings::PAGE_ITEMS.name, size_between(rng, 1, 8));
+        plan.set(settings::PAGE_ITEMS.name, size_between(rng, 1, 8));
     }
     // As real nodes do, the servers see how much room they have.
-    builder.spec.set(settings::DISK_ROOM_LEFT.name, 0);
-    builder.spec.set(settings::EXPECT_REST.name, 1);
+    plan.set(settings::DISK_ROOM_LEFT.name, 0);
+    plan.set(settings::EXPECT_REST.name, 1);
     enable_requirements(&mut plan);
     plan.final_phase.core = plan.default_core_servers();
     plan.sampled.push(format!("operators: {about}"));
@@ -366,7 +366,7 @@ impl ClusterStage<'_> {
     }
 
     fn add_operator(&mut self, commands: Vec<OperatorCommand>) {
-        self.builder.spec.operators.push(Operator { commands });
+        self.plan.operators.push(Operator { commands });
     }
 
     /// Adds an operator that begins when the groups have probably joined.

@@ -39,8 +39,8 @@ fn mix(builder: &mut PlanBuilder, general: Scenario, special: Scenario) -> Plan 
     let base = if rng.chance(800_000) { general } else { special };
     let mut plan = base.draw(builder);
     plan.sampled.insert(0, format!("a plan of {}", base.name));
-    // The settings that the plan already has take precedence over those that follow.
-    small_limits::make_rare_decisions_frequent(builder);
+    let base_settings = plan.settings.clone();
+    small_limits::make_rare_decisions_frequent(builder, &mut plan);
     if !builder.is_focused && rng.chance(500_000) {
         small_limits::lower(builder, &mut plan);
     }
@@ -48,16 +48,18 @@ fn mix(builder: &mut PlanBuilder, general: Scenario, special: Scenario) -> Plan 
         // With this knob, a leader also archives entries for a follower that catches up.
         plan.knobs.retained_log_bytes = size_between(&mut rng, 16, 1_000) as u32;
     }
-    let has = |setting: Setting| plan.settings().contains_key(setting.name);
+    let has = |setting: Setting| base_settings.contains_key(setting.name);
     // A server that converts its files when it starts needs free space for a second copy.
     let converts =
         plan.knobs.engines == Engines::Alternating || has(settings::EARLIER_ENGINE_BOOTS);
     if !has(settings::DISK_ROOM_LEFT) && !converts && rng.chance(600_000) {
-        builder.spec.set(settings::ROOM_MARGIN_BYTES.name, MARGIN);
-        builder.spec.set(settings::DISK_ROOM_LEFT.name, rng.in_range(MARGIN / 10..=MARGIN / 5));
+        plan.set(settings::ROOM_MARGIN_BYTES.name, MARGIN);
+        plan.set(settings::DISK_ROOM_LEFT.name, rng.in_range(MARGIN / 10..=MARGIN / 5));
     }
-    if plan.groups > 1 && builder.spec.operators.is_empty() && rng.chance(700_000) {
-        builder.spec.operators.push(backups(&mut rng));
+    // The settings of the base plan take precedence.
+    plan.settings.extend(base_settings);
+    if plan.groups > 1 && plan.operators.is_empty() && rng.chance(700_000) {
+        plan.operators.push(backups(&mut rng));
     }
     plan
 }

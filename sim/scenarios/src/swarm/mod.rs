@@ -355,7 +355,7 @@ fn add_faults(builder: &mut PlanBuilder, mut plan: Plan, systems: &[AppliesTo]) 
         summarize(&mut plan, "faults: slow services".into());
     }
     if plan.clients.iter().any(|client| client.is_kv()) {
-        start_calmly(builder, &mut plan, earlier_faults);
+        start_calmly(&mut plan, earlier_faults);
     }
     small_limits::add_to_some(builder, &mut plan);
     plan.sleep(FAULT_DURATION);
@@ -365,9 +365,9 @@ fn add_faults(builder: &mut PlanBuilder, mut plan: Plan, systems: &[AppliesTo]) 
 
 /// Delays the triggers, and the faults from this position on. Some nemeses let no leader live long
 /// enough to open sessions and to assign shards.
-fn start_calmly(builder: &mut PlanBuilder, plan: &mut Plan, first_fault: usize) {
+fn start_calmly(plan: &mut Plan, first_fault: usize) {
     let millis = if plan.groups > 1 { 3_000 } else { 2_000 };
-    builder.spec.set(settings::TRIGGERS_FROM_MILLIS.name, millis);
+    plan.set(settings::TRIGGERS_FROM_MILLIS.name, millis);
     let strikes_first_start =
         |it: &Fault| it.at == SimDuration::ZERO && matches!(it.action, Action::CrashAt { .. });
     for fault in plan.faults[first_fault..].iter_mut().filter(|it| !strikes_first_start(it)) {
@@ -463,7 +463,7 @@ fn busy_servers(builder: &mut PlanBuilder, plan: &mut Plan) {
 pub fn single_nemesis(suite: &Suite, nemesis: &str, seed: u64) -> Option<Plan> {
     let swarm = suite.scenarios.iter().find(|scenario| scenario.origin == Origin::Swarm)?;
     let (name, _) = nemesis_descriptions().find(|(name, _)| *name == nemesis)?;
-    let mut builder = PlanBuilder::new(swarm.name, seed, &*suite.system);
+    let mut builder = PlanBuilder::new(swarm.name, seed, &suite.system);
     builder.focus = FocusChoice::Only(name);
     let is_focus = focus::choose(&builder).is_some();
     let mut plan = suite.plan_by(builder, swarm, None);
@@ -481,7 +481,7 @@ pub fn single_nemesis(suite: &Suite, nemesis: &str, seed: u64) -> Option<Plan> {
     }
     let calm = Plan::default();
     plan.voters = None;
-    plan.waived = plan.waivers();
+    plan.settings.clear();
     plan.final_phase.core = plan.default_core_servers();
     (plan.net, plan.disk, plan.clocks, plan.triggers) =
         (calm.net, calm.disk, calm.clocks, calm.triggers);
@@ -490,9 +490,8 @@ pub fn single_nemesis(suite: &Suite, nemesis: &str, seed: u64) -> Option<Plan> {
         matches!(&fault.action, Action::Invoke { op: KvOp::Join { .. }, .. }) && plan.groups > 1
     });
     plan.sampled = vec![format!("nemesis {}: {}", nemesis.name, nemesis.about)];
-    let mut builder = PlanBuilder::new(swarm.name, seed, &*suite.system);
+    let mut builder = PlanBuilder::new(swarm.name, seed, &suite.system);
     (nemesis.install)(&mut builder, &mut plan, FAULT_DURATION);
-    builder.spec.move_settings_to(&mut plan);
     Some(plan)
 }
 

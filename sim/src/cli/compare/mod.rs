@@ -11,7 +11,6 @@ use crate::plan::Plan;
 use crate::runner::{Record, run_plan};
 use crate::scenario::Suite;
 use crate::scenario::comparison::{Outage, staleness, under_outage};
-use crate::system::front_end::front_end;
 use crate::system::ring::RingQuorums;
 use measure::{Observations, StalenessCurve};
 use std::path::PathBuf;
@@ -37,8 +36,9 @@ const STORES: [(&str, Option<RingQuorums>); 4] = [
 pub fn compare(suites: &[Suite], args: &CompareArgs) -> Result<u8, Usage> {
     let is_sharded =
         |it: &&Suite| it.system.as_kv().is_some() && it.system.as_controller().is_some();
-    let ring =
-        suites.iter().find(|suite| front_end(&*suite.system).ring_capabilities().sloppy_quorums);
+    let ring = suites.iter().find(|suite| {
+        suite.system.ring().is_some_and(|it| it.options().ring_capabilities.sloppy_quorums)
+    });
     let (sharded, ring) = (suites.iter().find(is_sharded).zip(ring))
         .ok_or_else(|| Usage("this program needs a sharded store and a ring to compare".into()))?;
     let mut exit_code = OK;

@@ -69,7 +69,7 @@ impl ServerLoad {
         let state = Mutex::new(LoadState { pending_setup, ..LoadState::default() });
         let talkers = workload.servers().filter(|_| workload.servers_talk && workload.nodes > 1);
         let loners = Arc::new(Mutex::new(talkers.collect()));
-        let setting = |name| plan.settings().get(name).copied().unwrap_or(0);
+        let setting = |name| plan.settings.get(name).copied().unwrap_or(0);
         let chances = FaultChances {
             reset: setting(CONNECTION_RESETS.name) as u32,
             failed_lookup: setting(NAME_FAILURES.name) as u32,

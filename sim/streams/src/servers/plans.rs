@@ -129,9 +129,7 @@ pub(crate) fn is_undisturbed(load: &ServerWorkload, plan: &Plan) -> bool {
 pub(crate) fn has_no_faults(load: &ServerWorkload, plan: &Plan) -> bool {
     let drawn = draw(load, NO_FAULTS, plan.seed);
     (&plan.script, &plan.faults) == (&drawn.script, &drawn.faults)
-        && [CONNECTION_RESETS, NAME_FAILURES]
-            .iter()
-            .all(|it| !plan.settings().contains_key(it.name))
+        && [CONNECTION_RESETS, NAME_FAILURES].iter().all(|it| !plan.settings.contains_key(it.name))
 }
 
 /// A swarm leaves some operations out and favours others, since some bugs need long series of few.

@@ -10,11 +10,10 @@ mod watch;
 pub use stuck_run::StuckRun;
 pub use watch::{HangCause, HangLimits};
 
-use sim_model::RunSpec;
 use sim_model::plan::Plan;
-use sim_model::system::SystemUnderTest;
+use sim_model::system::System;
 use sim_runner::{Record, RunFork, RunReport, events_of_stopped_run};
-use sim_runner::{record_here_until, run_spec_here};
+use sim_runner::{record_here_until, run_fork_here};
 use std::sync::Arc;
 use std::time::Duration;
 use watch::{StoppedThread, watch};
@@ -24,32 +23,32 @@ use watch::{StoppedThread, watch};
 /// # Panics
 /// If the runner panics: see [`run_plan`](sim_runner::run_plan).
 pub fn run_with_timeout(
-    system: &Arc<dyn SystemUnderTest>,
+    system: &System,
     plan: &Plan,
     record: Record,
     timeout: Duration,
 ) -> Option<RunReport> {
-    run_watched(system, &plan.into(), record, None, timeout)
+    run_watched(system, plan, record, None, timeout)
 }
 
 /// Like [`run_with_timeout`], also for a fork of the run.
 pub fn run_watched(
-    system: &Arc<dyn SystemUnderTest>,
-    spec: &RunSpec,
+    system: &System,
+    plan: &Plan,
     record: Record,
     fork: Option<RunFork>,
     timeout: Duration,
 ) -> Option<RunReport> {
     let limits = HangLimits::of(timeout, system.options().has_short_steps);
-    let name = thread_name(spec);
+    let name = thread_name(plan);
     let system = system.clone();
-    let spec = spec.clone();
-    watch(name, limits, false, move || run_spec_here(&system, &spec, record, fork)).ok()
+    let plan = plan.clone();
+    watch(name, limits, false, move || run_fork_here(&system, &plan, record, fork)).ok()
 }
 
 /// Rust prints this name if the run overflows its stack.
-fn thread_name(spec: &RunSpec) -> String {
-    let Plan { suite, scenario, seed, .. } = &*spec.plan;
+fn thread_name(plan: &Plan) -> String {
+    let Plan { suite, scenario, seed, .. } = plan;
     format!("{suite} {scenario}, seed {seed}").replace('\0', " ")
 }
 
@@ -66,23 +65,14 @@ fn thread_name(spec: &RunSpec) -> String {
 /// # Panics
 /// If the runner panics: see [`run_plan`](sim_runner::run_plan).
 pub fn run_or_stop(
-    system: &Arc<dyn SystemUnderTest>,
-    plan: &Arc<Plan>,
-    record: Record,
-    timeout: Duration,
-) -> Result<RunReport, Box<StuckRun>> {
-    run_spec_or_stop(system, &RunSpec::from(&**plan), record, timeout)
-}
-
-pub fn run_spec_or_stop(
-    system: &Arc<dyn SystemUnderTest>,
-    spec: &RunSpec,
+    system: &System,
+    plan: &Plan,
     record: Record,
     timeout: Duration,
 ) -> Result<RunReport, Box<StuckRun>> {
     let run = WatchedRun {
         system,
-        spec,
+        plan,
         limits: HangLimits::of(timeout, system.options().has_short_steps),
     };
     run.execute(record).map_err(|stopped| run.examine(stopped, record))
@@ -94,11 +84,11 @@ pub fn run_spec_or_stop(
 /// # Errors
 /// If the run hangs or crashes. The caller must report that, and then end the process.
 pub fn record_last_run(
-    system: &Arc<dyn SystemUnderTest>,
-    spec: &RunSpec,
+    system: &System,
+    plan: &Plan,
     timeout: Duration,
 ) -> Result<RunReport, Box<StuckRun>> {
-    run_spec_or_report(system, spec, Record::Everything, timeout)
+    run_or_report(system, plan, Record::Everything, timeout)
 }
 
 /// Like [`record_last_run`], but records a run that ends only on request. After a crash, the
@@ -106,30 +96,30 @@ pub fn record_last_run(
 ///
 /// # Errors
 /// If the run hangs or crashes.
-pub fn run_spec_or_report(
-    system: &Arc<dyn SystemUnderTest>,
-    spec: &RunSpec,
+pub fn run_or_report(
+    system: &System,
+    plan: &Plan,
     record: Record,
     timeout: Duration,
 ) -> Result<RunReport, Box<StuckRun>> {
     let limits = HangLimits::of(timeout, system.options().has_short_steps);
-    let run = WatchedRun { system, spec, limits: HangLimits { reports_crash: true, ..limits } };
+    let run = WatchedRun { system, plan, limits: HangLimits { reports_crash: true, ..limits } };
     run.execute(record).map_err(|stopped| run.examine(stopped, record))
 }
 
 pub struct WatchedRun<'a> {
-    pub system: &'a Arc<dyn SystemUnderTest>,
-    pub spec: &'a RunSpec,
+    pub system: &'a System,
+    pub plan: &'a Plan,
     pub limits: HangLimits,
 }
 
 impl WatchedRun<'_> {
     pub fn execute(&self, record: Record) -> Result<RunReport, StoppedThread> {
         let system = self.system.clone();
-        let spec = self.spec.clone();
+        let plan = self.plan.clone();
         let is_recorded = record != Record::Nothing;
-        let run = move || run_spec_here(&system, &spec, record, None);
-        watch(thread_name(self.spec), self.limits, is_recorded, run)
+        let run = move || run_fork_here(&system, &plan, record, None);
+        watch(thread_name(self.plan), self.limits, is_recorded, run)
     }
 
     /// Finds out what the run did last. Repeats it, if it was not recorded.
@@ -148,10 +138,10 @@ impl WatchedRun<'_> {
             events_of_stopped_run(probe).or_else(|| {
                 // That recording may be half written. Another one ends before the last step.
                 let system = self.system.clone();
-                let spec = self.spec.clone();
+                let plan = self.plan.clone();
                 let last = probe.events();
-                let run = move || record_here_until(&system, &spec, last);
-                match watch(thread_name(self.spec), limits, true, run) {
+                let run = move || record_here_until(&system, &plan, last);
+                match watch(thread_name(self.plan), limits, true, run) {
                     Ok(report) => Some((report.timeline(), labrpc::Time::from_nanos(0))),
                     Err(stopped) => events_of_stopped_run(&*probe_of(stopped)?),
                 }
@@ -161,7 +151,7 @@ impl WatchedRun<'_> {
             HangCause::BusyTasks => probe.latest_activity(),
             _ => probe.activity(),
         });
-        let stuck = StuckRun::new(&self.spec.plan, cause, self.limits, activity, events);
+        let stuck = StuckRun::new(&self.plan, cause, self.limits, activity, events);
         Box::new(StuckRun { is_clean, ..stuck })
     }
 }

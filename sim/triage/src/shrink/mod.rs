@@ -15,7 +15,7 @@ mod times;
 
 pub use fairness::FairnessGuard;
 pub use runner::{Executor, Options, Runner, ShrinkError, in_this_process};
-pub use search::{Tester, shrink, shrink_spec};
+pub use search::{Tester, shrink};
 
 use sim_model::plan::{Plan, Step};
 use std::fmt;

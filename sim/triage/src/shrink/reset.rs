@@ -1,7 +1,7 @@
 //! Resets knobs and the conditions of networks and disks to their defaults, and disables the final
 //! phase.
 
-use super::search::{Edit, SpecEdit};
+use super::search::Edit;
 use labrpc::settings::{
     DISK_FAULTS_EXCUSE_EXITS, FAILED_SYNC_KEEPS_CACHE, FILE_SYSTEM, LINUX_TCP, WALL_CLOCK_STEPS,
 };
@@ -9,7 +9,7 @@ use labrpc::sim::{DiskConditions, NetConditions};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use sim_model::RunSpec;
+use sim_model::plan::Plan;
 use sim_model::plan::{Knobs, SETTINGS};
 
 /// Edits that reset all knobs, then individual ones.
@@ -30,16 +30,16 @@ const MODELS: [&str; 4] =
     [FILE_SYSTEM.name, LINUX_TCP.name, WALL_CLOCK_STEPS.name, DISK_FAULTS_EXCUSE_EXITS.name];
 
 /// Edits that reset all settings, then each of the laboratory, then each of the system.
-pub(super) fn settings(spec: &RunSpec) -> Vec<SpecEdit> {
-    let has_file_system = spec.settings.contains_key(FILE_SYSTEM.name);
+pub(super) fn settings(plan: &Plan) -> Vec<Edit> {
+    let has_file_system = plan.settings.contains_key(FILE_SYSTEM.name);
     let stays = move |name: &str| {
         MODELS.contains(&name) || (has_file_system && name == FAILED_SYNC_KEEPS_CACHE.name)
     };
-    let own = spec.settings.keys().filter(|name| name.contains('.')).cloned();
+    let own = plan.settings.keys().filter(|name| name.contains('.')).cloned();
     let names = SETTINGS.iter().map(|it| it.name.to_string()).chain(own);
     let names = names.filter(|name| !stays(name));
-    let each = names.map(|name| -> SpecEdit { Box::new(move |it| _ = it.settings.remove(&name)) });
-    let all: SpecEdit = Box::new(move |it| it.settings.retain(|name, _| stays(name)));
+    let each = names.map(|name| -> Edit { Box::new(move |it| _ = it.settings.remove(&name)) });
+    let all: Edit = Box::new(move |it| it.settings.retain(|name, _| stays(name)));
     [all].into_iter().chain(each).collect()
 }
 
@@ -116,7 +116,6 @@ fn reset_field<T: Serialize + DeserializeOwned + Default>(settings: &mut T, name
 mod tests {
     use super::*;
     use labrpc::sim::{DurationRange, LatencyTail};
-    use sim_model::plan::Plan;
 
     fn apply(edits: &[Edit], plan: &mut Plan) {
         edits.iter().for_each(|edit| edit(plan));
@@ -148,14 +147,14 @@ mod tests {
 
     #[test]
     fn no_edit_drops_the_file_system_or_the_model_of_tcp() {
-        let mut spec = RunSpec::default();
-        spec.set(FILE_SYSTEM.name, 1);
-        spec.set(LINUX_TCP.name, 1);
-        spec.set("page_items", 1);
-        for edit in settings(&spec) {
-            edit(&mut spec);
+        let mut plan = Plan::default();
+        plan.set(FILE_SYSTEM.name, 1);
+        plan.set(LINUX_TCP.name, 1);
+        plan.set("page_items", 1);
+        for edit in settings(&plan) {
+            edit(&mut plan);
         }
-        assert_eq!(Vec::from_iter(spec.settings.into_keys()), [FILE_SYSTEM.name, LINUX_TCP.name]);
+        assert_eq!(Vec::from_iter(plan.settings.into_keys()), [FILE_SYSTEM.name, LINUX_TCP.name]);
     }
 
     #[test]

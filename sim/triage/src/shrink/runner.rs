@@ -5,17 +5,14 @@
 //! towards the budget only if the search uses them later.
 
 use super::progress::ShrinkProgress;
-use super::search::SpecTester;
 use super::{FairnessGuard, Size, Tester};
 use crate::hang::run_watched;
 use crate::parallel::parallel_map;
 use labrpc::sim::SimDuration;
-use sim_model::RunSpec;
 use sim_model::checks::Violation;
 use sim_model::checks::signature::Signature;
 use sim_model::plan::Plan;
-use sim_model::system::SystemUnderTest;
-use sim_model::system::front_end::front_end;
+use sim_model::system::System;
 use sim_runner::{Record, RunReport, RunSummary};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -76,19 +73,19 @@ const MOST_HUNG: usize = 4;
 const SLACK: SimDuration = SimDuration::millis(1_500);
 
 /// Executes a run of a search. `None` if the run hangs or crashes.
-pub type Executor = Box<dyn Fn(&RunSpec) -> Option<RunSummary> + Send + Sync>;
+pub type Executor = Box<dyn Fn(&Plan) -> Option<RunSummary> + Send + Sync>;
 
 /// Executes runs on threads of this process, which a crash ends.
-pub fn in_this_process(system: &Arc<dyn SystemUnderTest>, hang_after: Duration) -> Executor {
+pub fn in_this_process(system: &System, hang_after: Duration) -> Executor {
     let system = system.clone();
-    Box::new(move |spec| {
-        run_watched(&system, spec, Record::Nothing, None, hang_after).map(|it| it.summary())
+    Box::new(move |plan| {
+        run_watched(&system, plan, Record::Nothing, None, hang_after).map(|it| it.summary())
     })
 }
 
 /// Answers the search by running plans.
 pub struct Runner {
-    system: Arc<dyn SystemUnderTest>,
+    system: System,
     executor: Executor,
     options: Options,
     /// The violation of the original plan.
@@ -115,27 +112,22 @@ impl Runner {
     ///
     /// # Errors
     /// [`ShrinkError`] if the plan passes or its run hangs.
-    pub fn new(
-        system: &Arc<dyn SystemUnderTest>,
-        plan: &Plan,
-        options: Options,
-    ) -> Result<Runner, ShrinkError> {
-        Runner::with(system, in_this_process(system, options.hang_after), &plan.into(), options)
+    pub fn new(system: &System, plan: &Plan, options: Options) -> Result<Runner, ShrinkError> {
+        Runner::with(system, in_this_process(system, options.hang_after), plan, options)
     }
 
     /// Like [`Runner::new`], with another way to execute runs.
     #[doc(hidden)]
     pub fn with(
-        system: &Arc<dyn SystemUnderTest>,
+        system: &System,
         executor: Executor,
-        spec: &RunSpec,
+        plan: &Plan,
         options: Options,
     ) -> Result<Runner, ShrinkError> {
-        let plan = &spec.plan;
-        let report = executor(spec).ok_or(ShrinkError::Hung)?;
+        let report = executor(plan).ok_or(ShrinkError::Hung)?;
         let violation = *report.violation.clone().ok_or(ShrinkError::Passes)?;
         let is_fair = plan.bug.is_some()
-            && executor(&without_bug(spec)).is_some_and(|report| report.violation.is_none());
+            && executor(&without_bug(plan)).is_some_and(|report| report.violation.is_none());
         Ok(Runner {
             system: system.clone(),
             executor,
@@ -189,18 +181,18 @@ impl Runner {
     }
 
     /// Runs a plan. Returns how it failed, and the cost in runs.
-    fn judge(&self, spec: &RunSpec) -> (Verdict, u64) {
-        if front_end(&*self.system).check_plan(&spec.to_plan()).is_err() {
+    fn judge(&self, plan: &Plan) -> (Verdict, u64) {
+        if self.system.check_plan(plan).is_err() {
             return (None, 1);
         }
-        let run = |spec: &RunSpec| {
-            let report = (self.executor)(spec);
+        let run = |plan: &Plan| {
+            let report = (self.executor)(plan);
             if report.is_none() {
                 self.hung.fetch_add(1, Ordering::Relaxed);
             }
             report
         };
-        let Some(report) = run(spec).filter(|it| self.has_same_cause(it.violation.as_deref()))
+        let Some(report) = run(plan).filter(|it| self.has_same_cause(it.violation.as_deref()))
         else {
             return (None, 1);
         };
@@ -208,23 +200,22 @@ impl Runner {
         if self.guard != FairnessGuard::ControlRun {
             return (Some(failed), 1);
         }
-        let is_fair = run(&without_bug(spec)).is_some_and(|report| report.violation.is_none());
+        let is_fair = run(&without_bug(plan)).is_some_and(|report| report.violation.is_none());
         (is_fair.then_some(failed), 2)
     }
 
     /// The runs to make: each candidate with several schedules, starting with its own. Omits runs
     /// that the budget already counts, and runs beyond the budget.
-    fn attempts(&self, candidates: &[RunSpec], tries: u32) -> Vec<Attempt> {
+    fn attempts(&self, candidates: &[Plan], tries: u32) -> Vec<Attempt> {
         let mut attempts = Vec::new();
-        for (nth, spec) in candidates.iter().enumerate() {
-            let plan = &spec.plan;
+        for (nth, plan) in candidates.iter().enumerate() {
             let others = (0..u64::from(tries)).filter(|schedule| *schedule != plan.schedule);
             for schedule in std::iter::once(plan.schedule).chain(others).take(tries as usize) {
-                let mut spec = spec.clone();
-                spec.plan_mut().schedule = schedule;
-                let key = xxh3_128(format!("{:?} {}", self.longest(), spec.to_json()).as_bytes());
+                let mut plan = plan.clone();
+                plan.schedule = schedule;
+                let key = xxh3_128(format!("{:?} {}", self.longest(), plan.to_json()).as_bytes());
                 if !self.paid.contains(&key) {
-                    attempts.push(Attempt { nth, spec, key });
+                    attempts.push(Attempt { nth, plan, key });
                 }
             }
         }
@@ -249,9 +240,9 @@ impl Runner {
     fn make(&self, attempts: &[Attempt]) -> Vec<Option<(Verdict, u64)>> {
         let make = |attempt: &Attempt| {
             self.known.get(&attempt.key).copied().unwrap_or_else(|| {
-                let mut spec = attempt.spec.clone();
-                spec.plan_mut().limits.time = spec.plan.limits.time.min(self.longest());
-                self.judge(&spec)
+                let mut plan = attempt.plan.clone();
+                plan.limits.time = plan.limits.time.min(self.longest());
+                self.judge(&plan)
             })
         };
         let in_time = |attempt: &Attempt| (!self.is_late()).then(|| make(attempt));
@@ -265,27 +256,21 @@ impl Runner {
 struct Attempt {
     /// The index of the candidate.
     nth: usize,
-    spec: RunSpec,
+    plan: Plan,
     key: u128,
 }
 
 /// The plan without its planted bug, and with at least the default time limit.
-fn without_bug(spec: &RunSpec) -> RunSpec {
-    let mut spec = spec.clone();
-    let plan = spec.plan_mut();
+fn without_bug(plan: &Plan) -> Plan {
+    let mut plan = plan.clone();
     plan.bug = None;
     plan.limits.time = plan.limits.time.max(labrpc::sim::RunLimits::default().time);
-    spec
+    plan
 }
 
-impl SpecTester for Runner {
-    fn first_spec(
-        &mut self,
-        what: &str,
-        specs: &[RunSpec],
-        tries: u32,
-    ) -> Option<(usize, RunSpec)> {
-        let attempts = self.attempts(specs, tries);
+impl Tester for Runner {
+    fn first(&mut self, what: &str, candidates: &[Plan], tries: u32) -> Option<(usize, Plan)> {
+        let attempts = self.attempts(candidates, tries);
         let made = self.make(&attempts);
         for (attempt, made) in attempts.iter().zip(&made) {
             if let Some(made) = made {
@@ -302,26 +287,15 @@ impl SpecTester for Runner {
             self.paid.insert(attempt.key);
             if let Some(failed) = verdict {
                 self.failed = failed;
-                self.guard = self.guard.of_smaller(&attempt.spec.plan, &self.violation.check);
-                let size = Size::of(&attempt.spec.plan);
+                self.guard = self.guard.of_smaller(&attempt.plan, &self.violation.check);
+                let size = Size::of(&attempt.plan);
                 self.progress.tick(self.runs, self.options.budget, &size, what);
-                return Some((attempt.nth, attempt.spec));
+                return Some((attempt.nth, attempt.plan));
             }
         }
-        let size = specs.first().map(|it| Size::of(&it.plan)).unwrap_or_default();
+        let size = candidates.first().map(Size::of).unwrap_or_default();
         self.progress.tick(self.runs, self.options.budget, &size, what);
         None
-    }
-
-    fn tester(&self) -> &dyn Tester {
-        self
-    }
-}
-
-impl Tester for Runner {
-    fn first(&mut self, what: &str, candidates: &[Plan], tries: u32) -> Option<(usize, Plan)> {
-        let specs = Vec::from_iter(candidates.iter().map(RunSpec::from));
-        self.first_spec(what, &specs, tries).map(|(nth, spec)| (nth, spec.into_plan()))
     }
 
     fn violation_time(&self) -> SimDuration {

@@ -6,9 +6,7 @@ use super::lists::List;
 use super::repair::repaired;
 use super::{groups, operators, reset, times};
 use labrpc::sim::SimDuration;
-use sim_model::RunSpec;
 use sim_model::plan::Plan;
-use std::sync::Arc;
 
 /// Decides which plans fail.
 pub trait Tester {
@@ -28,37 +26,8 @@ pub trait Tester {
     fn is_spent(&self) -> bool;
 }
 
-/// [`Tester::first`] for whole descriptions of runs, which is what the search asks.
-pub trait SpecTester {
-    fn first_spec(&mut self, what: &str, specs: &[RunSpec], tries: u32)
-    -> Option<(usize, RunSpec)>;
-
-    fn tester(&self) -> &dyn Tester;
-}
-
-/// A tester that knows only plans.
-struct OfPlans<'a>(&'a mut dyn Tester);
-
-impl SpecTester for OfPlans<'_> {
-    fn first_spec(
-        &mut self,
-        what: &str,
-        specs: &[RunSpec],
-        tries: u32,
-    ) -> Option<(usize, RunSpec)> {
-        let plans = Vec::from_iter(specs.iter().cloned().map(RunSpec::into_plan));
-        self.0.first(what, &plans, tries).map(|(nth, plan)| (nth, plan.into()))
-    }
-
-    fn tester(&self) -> &dyn Tester {
-        self.0
-    }
-}
-
 /// A change that makes a plan simpler or leaves it unchanged.
 pub(super) type Edit = Box<dyn Fn(&mut Plan)>;
-/// Like an [`Edit`], for what a run has besides its plan.
-pub(super) type SpecEdit = Box<dyn Fn(&mut RunSpec)>;
 
 /// How many schedules each of the two passes tries for a plan. The first pass removes most parts,
 /// so a few schedules are enough for it.
@@ -68,23 +37,19 @@ const BATCH: usize = 16;
 
 /// Reduces a plan that fails. If the budget runs out, returns the smallest plan so far.
 pub fn shrink(plan: &Plan, tester: &mut dyn Tester) -> Plan {
-    shrink_spec(&plan.into(), &mut OfPlans(tester)).into_plan()
-}
-
-pub fn shrink_spec(spec: &RunSpec, tester: &mut dyn SpecTester) -> RunSpec {
-    let mut search = Search { spec: spec.clone(), judge: tester, tries: 0 };
+    let mut search = Search { plan: plan.clone(), tester, tries: 0 };
     for tries in TRIES {
         search.tries = tries;
-        while search.round() && !search.judge.tester().is_spent() {}
+        while search.round() && !search.tester.is_spent() {}
     }
     // This summary describes the original plan.
-    search.spec.plan_mut().sampled.clear();
-    search.spec
+    search.plan.sampled.clear();
+    search.plan
 }
 
 struct Search<'a> {
-    spec: RunSpec,
-    judge: &'a mut dyn SpecTester,
+    plan: Plan,
+    tester: &'a mut dyn Tester,
     tries: u32,
 }
 
@@ -92,18 +57,18 @@ impl Search<'_> {
     /// Tries once to reduce each part that the guard does not protect. Returns whether the plan
     /// became smaller.
     fn round(&mut self) -> bool {
-        let before = self.spec.clone();
-        let guard = self.judge.tester().guard();
-        let is_free = guard.allows_script_edits(&self.spec.plan);
+        let before = self.plan.clone();
+        let guard = self.tester.guard();
+        let is_free = guard.allows_script_edits(&self.plan);
         // Events after the violation did not cause it.
         if is_free {
-            self.edits("time", times::end_early(self.judge.tester().violation_time(), guard));
-            let sleep = times::sleep_for_late_faults(self.judge.tester().violation_time(), guard);
+            self.edits("time", times::end_early(self.tester.violation_time(), guard));
+            let sleep = times::sleep_for_late_faults(self.tester.violation_time(), guard);
             self.edits("time", vec![sleep]);
         }
         self.operators(guard);
         self.lock_delays();
-        if guard.allows_fault_removal(&self.spec.plan) {
+        if guard.allows_fault_removal(&self.plan) {
             self.list(List::Faults);
             self.list(List::Reactions);
         }
@@ -113,25 +78,25 @@ impl Search<'_> {
         self.script(is_free);
         self.edits("final phase", reset::final_phase());
         self.edits("conditions", reset::conditions());
-        self.edits("pauses", times::without_pauses(&self.spec.plan));
+        self.edits("pauses", times::without_pauses(&self.plan));
         if is_free {
-            self.edits("servers", groups::fewer_nodes(&self.spec.plan));
+            self.edits("servers", groups::fewer_nodes(&self.plan));
             self.edits("knobs", reset::knobs());
-            self.spec_edits("settings", reset::settings(&self.spec));
-            self.edits("triggers", times::triggers(&self.spec.plan));
-            self.edits("times", times::shorten_waits(&self.spec.plan));
+            self.edits("settings", reset::settings(&self.plan));
+            self.edits("triggers", times::triggers(&self.plan));
+            self.edits("times", times::shorten_waits(&self.plan));
         }
-        !is_same(&before, &self.spec)
+        !is_same(&before, &self.plan)
     }
 
     fn script(&mut self, is_free: bool) {
         if is_free {
             self.list(List::Steps);
-            self.edits("counts", times::counts(&self.spec.plan));
+            self.edits("counts", times::counts(&self.plan));
             return;
         }
-        while !self.spec.plan.script.is_empty() {
-            let last = |spec: &mut RunSpec, _| _ = spec.plan_mut().script.pop();
+        while !self.plan.script.is_empty() {
+            let last = |plan: &mut Plan, _| _ = plan.script.pop();
             if self.first(List::Steps.name(), 1, last).is_none() {
                 return;
             }
@@ -140,47 +105,41 @@ impl Search<'_> {
 
     /// A command that must succeed may need the others. Only a control run can tell.
     fn operators(&mut self, guard: FairnessGuard) {
-        let count = |spec: &RunSpec| operators::commands(spec).count();
+        let count = |plan: &Plan| operators::commands(plan).count();
         if guard == FairnessGuard::KeepRemedies
-            && operators::commands(&self.spec).any(|command| command.expect_success)
+            && operators::commands(&self.plan).any(|command| command.expect_success)
         {
             return;
         }
-        remove_chunks(count(&self.spec), |parts| {
-            let remove = |spec: &mut RunSpec, nth: usize| operators::remove(spec, &parts[nth]);
-            Some((self.first("commands", parts.len(), remove)?, count(&self.spec)))
+        remove_chunks(count(&self.plan), |parts| {
+            let remove = |plan: &mut Plan, nth: usize| operators::remove(plan, &parts[nth]);
+            Some((self.first("commands", parts.len(), remove)?, count(&self.plan)))
         });
-        self.spec_edits("commands", operators::simplifications(&self.spec));
+        self.edits("commands", operators::simplifications(&self.plan));
     }
 
     fn lock_delays(&mut self) {
-        remove_chunks(self.spec.lock_delays.len(), |parts| {
-            let remove =
-                |it: &mut RunSpec, nth: usize| _ = it.lock_delays.drain(parts[nth].clone());
-            Some((self.first("delays at locks", parts.len(), remove)?, self.spec.lock_delays.len()))
+        remove_chunks(self.plan.lock_delays.len(), |parts| {
+            let remove = |it: &mut Plan, nth: usize| _ = it.lock_delays.drain(parts[nth].clone());
+            Some((self.first("delays at locks", parts.len(), remove)?, self.plan.lock_delays.len()))
         });
     }
 
     /// Removes elements of a list.
     fn list(&mut self, list: List) {
-        let (len, guard) = (list.len(&self.spec.plan), self.judge.tester().guard());
+        let (len, guard) = (list.len(&self.plan), self.tester.guard());
         remove_chunks(len, |parts| {
-            let nth = self.first(list.name(), parts.len(), |spec, nth| {
-                spec.plan = list.without(&spec.plan, &parts[nth], guard).into();
+            let nth = self.first(list.name(), parts.len(), |plan, nth| {
+                *plan = list.without(plan, &parts[nth], guard);
             })?;
-            Some((nth, list.len(&self.spec.plan)))
+            Some((nth, list.len(&self.plan)))
         });
     }
 
     /// Applies each edit after which the plan still fails.
     fn edits(&mut self, what: &str, edits: Vec<Edit>) {
-        let of_plan = |edit: Edit| -> SpecEdit { Box::new(move |spec| edit(spec.plan_mut())) };
-        self.spec_edits(what, edits.into_iter().map(of_plan).collect());
-    }
-
-    fn spec_edits(&mut self, what: &str, edits: Vec<SpecEdit>) {
         let mut edits = edits.as_slice();
-        while let Some(nth) = self.first(what, edits.len(), |spec, nth| edits[nth](spec)) {
+        while let Some(nth) = self.first(what, edits.len(), |plan, nth| edits[nth](plan)) {
             edits = &edits[nth + 1..];
         }
     }
@@ -190,29 +149,28 @@ impl Search<'_> {
         &mut self,
         what: &str,
         count: usize,
-        edit: impl Fn(&mut RunSpec, usize),
+        edit: impl Fn(&mut Plan, usize),
     ) -> Option<usize> {
         for from in (0..count).step_by(BATCH) {
-            if self.judge.tester().is_spent() {
+            if self.tester.is_spent() {
                 return None;
             }
             let mut numbers = Vec::new();
             let mut candidates = Vec::new();
             for nth in from..count.min(from + BATCH) {
-                let mut spec = self.spec.clone();
-                edit(&mut spec, nth);
-                let Some(plan) = repaired(Arc::unwrap_or_clone(spec.plan)) else { continue };
-                spec.plan = plan.into();
-                if !is_same(&spec, &self.spec) && spec.check_operators().is_ok() {
+                let mut plan = self.plan.clone();
+                edit(&mut plan, nth);
+                let Some(plan) = repaired(plan) else { continue };
+                if !is_same(&plan, &self.plan) {
                     numbers.push(nth);
-                    candidates.push(spec);
+                    candidates.push(plan);
                 }
             }
             if candidates.is_empty() {
                 continue;
             }
-            if let Some((nth, spec)) = self.judge.first_spec(what, &candidates, self.tries) {
-                self.spec = spec;
+            if let Some((nth, plan)) = self.tester.first(what, &candidates, self.tries) {
+                self.plan = plan;
                 return Some(numbers[nth]);
             }
         }
@@ -221,9 +179,9 @@ impl Search<'_> {
 }
 
 /// Whether two plans differ at most in their schedule.
-fn is_same(one: &RunSpec, other: &RunSpec) -> bool {
+fn is_same(one: &Plan, other: &Plan) -> bool {
     let mut other = other.clone();
-    other.plan_mut().schedule = one.plan.schedule;
+    other.schedule = one.schedule;
     other == *one
 }
 

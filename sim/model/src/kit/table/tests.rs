@@ -32,7 +32,7 @@ fn each_kind_gives_valid_plans_with_a_fault_for_any_number_of_servers() {
         let profile = FaultProfile { survives: vec![*kind], ..program_except(&[]) };
         for plan in plans(&profile, *kind) {
             plan.check().unwrap_or_else(|why| panic!("{kind:?}: {why}"));
-            assert!(!plan.faults.is_empty() || !plan.settings().is_empty(), "{kind:?}");
+            assert!(!plan.faults.is_empty() || !plan.settings.is_empty(), "{kind:?}");
         }
     }
 }

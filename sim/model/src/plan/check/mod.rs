@@ -9,8 +9,7 @@ mod selector_size;
 #[cfg(test)]
 mod tests;
 
-use super::Plan;
-use super::spec::{NEWEST_FORMAT as NEWEST, RunSpec};
+use super::{FORMAT, Plan};
 use crate::checks::{ALWAYS_ENABLED, CHECK_NAMES};
 use labrpc::sim::NodeSet;
 use names::Names;
@@ -72,9 +71,9 @@ fn reject<T>(place: &str, why: String) -> Result<T, PlanError> {
 /// Rejects a version of the plan format that this program does not know.
 pub(crate) fn check_format(format: u64) -> Result<(), PlanError> {
     let why = match format {
-        0 => format!("; must be 1 to {NEWEST}"),
-        _ if format <= NEWEST.into() => return Ok(()),
-        _ => format!(", which is newer than this version reads (up to {NEWEST}); upgrade shardlab"),
+        0 => format!("; must be 1 to {FORMAT}"),
+        _ if format <= FORMAT.into() => return Ok(()),
+        _ => format!(", which is newer than this version reads (up to {FORMAT}); upgrade shardlab"),
     };
     reject("format", format!("unsupported plan format {format}{why}"))
 }
@@ -98,12 +97,22 @@ impl Plan {
     /// # Errors
     /// As for [`check`](Self::check).
     pub fn check_with(&self, own_checks: &[&str]) -> Result<(), PlanError> {
-        RunSpec::from(self).check(own_checks)
+        self.check_outline(own_checks)?;
+        self.check_settings().or_else(|why| reject("settings", why))?;
+        let printable = |place, text| check_printable(text).or_else(|why| reject(place, why));
+        self.module.iter().try_for_each(|hash| printable("sampled", hash))?;
+        self.settings.keys().try_for_each(|name| printable("settings", name))?;
+        Names::new(self).all()?;
+        bounds::all(self)?;
+        for delay in &self.lock_delays {
+            printable("lock_delays", &delay.before.function)?;
+            delay.check().or_else(|why| reject("lock_delays", why))?;
+        }
+        self.check_operators()
     }
 
     /// The numbers of servers, the knobs that they need, and the disabled checks.
     fn check_outline(&self, own_checks: &[&str]) -> Result<(), PlanError> {
-        check_format(self.format.into())?;
         if self.servers == 0 || self.servers > MAX_SERVERS {
             return reject(
                 "servers",
@@ -163,26 +172,5 @@ impl Plan {
             }
         }
         Ok(())
-    }
-}
-
-impl RunSpec {
-    /// Checks whether it can be run by a system with these checks of its own.
-    ///
-    /// # Errors
-    /// [`PlanError::Impossible`] names the part of the plan and the reason.
-    pub fn check(&self, own_checks: &[&str]) -> Result<(), PlanError> {
-        self.plan.check_outline(own_checks)?;
-        self.check_settings().or_else(|why| reject("settings", why))?;
-        let printable = |place, text| check_printable(text).or_else(|why| reject(place, why));
-        self.module.iter().try_for_each(|hash| printable("sampled", hash))?;
-        self.settings.keys().try_for_each(|name| printable("settings", name))?;
-        Names::new(&self.plan).all()?;
-        bounds::all(&self.plan)?;
-        for delay in &self.lock_delays {
-            printable("lock_delays", &delay.before.function)?;
-            delay.check().or_else(|why| reject("lock_delays", why))?;
-        }
-        self.check_operators()
     }
 }

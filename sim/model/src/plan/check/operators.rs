@@ -4,7 +4,6 @@ use super::bounds::within;
 use super::{MAX_NODES, PlanError, check_printable, cluster, reject, ring};
 use crate::plan::Plan;
 use crate::plan::operator::{OperatorCommand, Procedure};
-use crate::plan::spec::RunSpec;
 use labrpc::NodeId;
 use labrpc::sim::SimDuration;
 
@@ -12,12 +11,8 @@ const MAX_OPERATORS: usize = 8;
 const MAX_COMMANDS: usize = 1_000;
 const MAX_RETRIES: u32 = 100;
 
-impl RunSpec {
-    /// Checks the operators alone.
-    ///
-    /// # Errors
-    /// [`PlanError::Impossible`] names the command and the reason.
-    pub fn check_operators(&self) -> Result<(), PlanError> {
+impl Plan {
+    pub(super) fn check_operators(&self) -> Result<(), PlanError> {
         let count = self.operators.len();
         if count > MAX_OPERATORS {
             return reject("operators", format!("{count} operators; at most {MAX_OPERATORS}"));
@@ -29,7 +24,7 @@ impl RunSpec {
             let place = format!("operators[{at}].commands");
             within(&place, operator.commands.len(), 0, MAX_COMMANDS)?;
             for (at, command) in operator.commands.iter().enumerate() {
-                check_command(&self.plan, &format!("{place}[{at}]"), command)?;
+                check_command(self, &format!("{place}[{at}]"), command)?;
             }
         }
         Ok(())

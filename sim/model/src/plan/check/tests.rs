@@ -50,7 +50,6 @@ fn an_impossible_plan_is_rejected_with_the_place() {
             "disabled_checks: unknown check `x`",
             rejected(|plan| plan.disabled_checks.push("x".into())),
         ),
-        ("format: unsupported plan format 9", rejected(|plan| plan.format = 9)),
     ];
     for (expected, found) in cases {
         assert!(found.starts_with(expected), "{found}");

@@ -13,7 +13,7 @@ use labrpc::Env;
 use labrpc::sim::SimHandle;
 use referee::RunReferee;
 use sim_model::plan::Client;
-use sim_model::system::SystemUnderTest;
+use sim_model::system::System;
 use sim_model::system::black_box::{BlackBox, BlackBoxRun};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -31,7 +31,7 @@ impl Protocol for BlackBoxProtocol<'_> {
 
     fn begin(&self, lab: SimHandle, shared: Arc<Shared>) -> Arc<dyn ProtocolRun> {
         let referee = RunReferee { lab: lab.clone(), shared: Arc::downgrade(&shared) };
-        let system = self.0.begin(shared.spec.to_plan(), Arc::new(referee));
+        let system = self.0.begin(shared.plan.clone(), Arc::new(referee));
         Arc::new(HostedRun { system, lab, shared, open: Mutex::default() })
     }
 }
@@ -39,7 +39,7 @@ impl Protocol for BlackBoxProtocol<'_> {
 struct BlackBoxNarrator;
 
 impl Narrator for BlackBoxNarrator {
-    fn promises_linearizability(&self, _: &dyn SystemUnderTest) -> bool {
+    fn promises_linearizability(&self, _: &System) -> bool {
         true
     }
 }

@@ -75,12 +75,12 @@ impl Referee for RunReferee {
     }
 
     fn delays_threads(&self) -> bool {
-        self.shared.upgrade().is_some_and(|it| !it.spec.lock_delays.is_empty())
+        self.shared.upgrade().is_some_and(|it| !it.plan.lock_delays.is_empty())
     }
 
     fn has_disk_excuse(&self, server: NodeId) -> bool {
         self.lab.with_ledger(|ledger| {
-            ledger.spec.settings.get(DISK_FAULTS_EXCUSE_EXITS.name) == Some(&1)
+            ledger.plan.settings.get(DISK_FAULTS_EXCUSE_EXITS.name) == Some(&1)
                 && (ledger.ever_damaged.contains(&server)
                     || ledger.disk_faults.may_have_noticed(server))
         })

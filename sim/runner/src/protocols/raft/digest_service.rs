@@ -32,7 +32,7 @@ pub(super) async fn boot(raft: Arc<RaftRun>, env: Env) {
         bug: shared.plan.bug.clone(),
         observer: observer(&env, lab).with_code(Arc::new(code)),
     };
-    match shared.system.boot(env.clone(), setup).await {
+    match raft.system.boot(env.clone(), setup).await {
         Ok(booted) => serve(&raft, &env, booted).await,
         Err(why) => refuse_to_start(env, lab, &why).await,
     }

@@ -169,7 +169,7 @@ impl PlanRunner {
         // A repair that has waited for its group until now may be about to give up.
         let unrepaired = self.unrepaired_servers();
         // A server that has not noticed its damage could lead, but the others must work without it.
-        let staying = match self.shared.spec.settings.get(DAMAGE_WHILE_SERVING.name) {
+        let staying = match self.shared.plan.settings.get(DAMAGE_WHILE_SERVING.name) {
             Some(1) => self.undamaged_servers(),
             _ => self.all(),
         };

@@ -23,13 +23,13 @@ use labrpc::sim::{Activity, NodeSet, SimHandle, within};
 use labrpc::{Env, Index, NodeId, Term, Time};
 use monitor::RaftMonitor;
 use sim_model::plan::Client;
-use sim_model::system::RaftPeer;
+use sim_model::system::{RaftPeer, SystemUnderTest};
 use sim_model::{ClusterFiles, OperatorCommand, ProcedureFailure};
 use sim_oracle::GhostState;
 use std::future::poll_fn;
 use std::sync::{Arc, Mutex};
 
-pub struct RaftProtocol;
+pub struct RaftProtocol(pub Arc<dyn SystemUnderTest>);
 
 impl Protocol for RaftProtocol {
     fn narrator(&self) -> &'static dyn Narrator {
@@ -37,7 +37,7 @@ impl Protocol for RaftProtocol {
     }
 
     fn monitor(&self, ledger: RunLedger) -> Box<dyn ProtocolMonitor> {
-        Box::new(RaftMonitor::new(ledger))
+        Box::new(RaftMonitor::new(ledger, &self.0))
     }
 
     fn begin(&self, lab: SimHandle, shared: Arc<Shared>) -> Arc<dyn ProtocolRun> {
@@ -45,6 +45,7 @@ impl Protocol for RaftProtocol {
         let listed =
             (1..=shared.plan.groups).flat_map(|group| shared.plan.voter_ids(group)).collect();
         Arc::new(RaftRun {
+            system: self.0.clone(),
             files: Arc::new(Mutex::new(ClusterFiles { listed, ..ClusterFiles::default() })),
             is_recorded,
             peers: Started::new(shared.plan.server_count()),
@@ -55,6 +56,7 @@ impl Protocol for RaftProtocol {
 }
 
 struct RaftRun {
+    system: Arc<dyn SystemUnderTest>,
     lab: SimHandle,
     shared: Arc<Shared>,
     peers: Started<Arc<dyn RaftPeer>>,

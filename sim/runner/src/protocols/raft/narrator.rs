@@ -3,12 +3,12 @@
 use crate::recording::Narrator;
 use crate::reports::display::describe_call;
 use sim_model::plan::Plan;
-use sim_model::system::SystemUnderTest;
+use sim_model::system::System;
 
 pub struct RaftNarrator;
 
 impl Narrator for RaftNarrator {
-    fn promises_linearizability(&self, system: &dyn SystemUnderTest) -> bool {
+    fn promises_linearizability(&self, system: &System) -> bool {
         system.as_kv().is_some()
     }
 
@@ -17,7 +17,7 @@ impl Narrator for RaftNarrator {
         (process - 1) % plan.clients.len() as u32 + 1
     }
 
-    fn command_text(&self, system: &dyn SystemUnderTest, group: u32, command: &[u8]) -> String {
+    fn command_text(&self, system: &System, group: u32, command: &[u8]) -> String {
         let Some(kv) = system.as_kv() else { return describe(command) };
         let [entry] = &kv.decode_calls(group, command)[..] else { return String::new() };
         format!(" {}", describe_call(&entry.call))

@@ -200,7 +200,7 @@ impl PlanRunner {
     /// What other programs leave free, if that is too little for new entries but enough for votes.
     /// With more, a store refuses writes by design. With less, it may have to stop.
     fn free_space_on_full_disks(&self) -> Option<u64> {
-        let settings = &self.shared.spec.settings;
+        let settings = &self.shared.plan.settings;
         let margin = *settings.get(ROOM_MARGIN_BYTES.name)?;
         settings
             .get(DISK_ROOM_LEFT.name)
@@ -317,7 +317,7 @@ impl PlanRunner {
 
     /// Whether a server has shrunk its files so much that it can write entries again.
     fn has_freed_space(&self, node: NodeId, used_before: u64) -> bool {
-        let setting = |setting: Setting| self.shared.spec.settings[setting.name];
+        let setting = |setting: Setting| self.shared.plan.settings[setting.name];
         let used = self.used_bytes(node, DiskVersion::Current);
         let free = (setting(DISK_ROOM_LEFT) + used_before).saturating_sub(used);
         free > setting(ROOM_MARGIN_BYTES) / 4

@@ -15,9 +15,10 @@ impl PlanRunner {
             let copy = |name: String| Some((name.clone(), disk.content(&name)?.into_owned()));
             disk.names().into_iter().filter_map(copy).collect()
         });
-        let mut before = self.shared.system.recover(node, &files).ok()?;
+        let system = self.shared.system.raft()?;
+        let mut before = system.recover(node, &files).ok()?;
         files.get_mut(log)?.truncate(len as usize);
-        let after = self.shared.system.recover(node, &files).ok()?;
+        let after = system.recover(node, &files).ok()?;
         let (last, ..) = *before.entries.last()?;
         before.entries.truncate(after.entries.len());
         (before == after).then_some(last)

@@ -22,7 +22,7 @@ pub(super) async fn run(ring: Arc<RingRun>, client: ClientNode) {
         client.run_planned(&mut worker).await;
         client.serve_script(&mut worker).await;
     };
-    if !client.shared.spec.is_strict() {
+    if !client.shared.plan.is_strict() {
         return workload.await;
     }
     // The first probe ends a pause in the workload. No operation is open by then.
@@ -118,7 +118,7 @@ impl RingWorker {
     }
 
     fn is_lost(&self, server: u32) -> bool {
-        self.client.shared.spec.settings.get(settings::RING_LOST_SERVER.name)
+        self.client.shared.plan.settings.get(settings::RING_LOST_SERVER.name)
             == Some(&server.into())
     }
 

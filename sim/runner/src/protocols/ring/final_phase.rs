@@ -25,7 +25,7 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 impl PlanRunner {
     pub(super) async fn final_phase_of_ring(&mut self, ring: Arc<RingRun>) -> Result<(), Stop> {
         // A plan with a steady client has ended all its faults, but its disks are still full.
-        if self.shared.spec.settings.contains_key(settings::STEADY_CLIENT.name) {
+        if self.shared.plan.settings.contains_key(settings::STEADY_CLIENT.name) {
             self.expect_no_surplus_copy(&ring).await?;
         }
         self.shared.stop_clients();
@@ -42,7 +42,7 @@ impl PlanRunner {
             self.expect_ring_convergence(&ring).await?;
         }
         // The operator of the strict ending is a new client too, and needs the same node.
-        let backs_up = self.shared.spec.is_strict() && ring.system.operated().is_some();
+        let backs_up = self.shared.plan.is_strict() && ring.system.operated().is_some();
         let verifies = self.plan.final_phase.serve && !backs_up;
         if verifies && !self.run_last_client(move |env| verify(&ring, env)).await {
             let detail = "after all faults, a new client is not served".into();

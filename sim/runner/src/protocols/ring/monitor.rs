@@ -101,7 +101,7 @@ impl ProtocolMonitor for RingMonitor {
 impl RingMonitor {
     pub fn new(ledger: RunLedger, system: Arc<dyn RingSystem>) -> RingMonitor {
         let mut oracle = RingOracle::new(ledger.plan.knobs.ring.n);
-        if ledger.spec.settings.get(settings::RING_OLD_COPIES.name) == Some(&1) {
+        if ledger.plan.settings.get(settings::RING_OLD_COPIES.name) == Some(&1) {
             oracle.expect_detection_of_old_copies();
         }
         RingMonitor { ledger, system, oracle, probes: BTreeMap::new() }

@@ -2,7 +2,7 @@
 
 use crate::recording::Narrator;
 use history::{Call, History};
-use sim_model::system::SystemUnderTest;
+use sim_model::system::System;
 use sim_oracle::OPERATION_CHECKS;
 use sim_oracle::ring::RING_CHECKS;
 use timeline::text::TraceLevel;
@@ -10,7 +10,7 @@ use timeline::text::TraceLevel;
 pub struct RingNarrator;
 
 impl Narrator for RingNarrator {
-    fn promises_linearizability(&self, _: &dyn SystemUnderTest) -> bool {
+    fn promises_linearizability(&self, _: &System) -> bool {
         false
     }
 

@@ -69,7 +69,7 @@ pub(super) async fn run(client: ClientNode) {
             client.serve_script(&mut worker).await;
         }
     };
-    if !client.shared.spec.is_strict() {
+    if !client.shared.plan.is_strict() {
         return workload.await;
     }
     // The first probe ends a pause in the workload. No operation is open by then.
@@ -92,7 +92,7 @@ impl ClientNode {
             is_write && self.shared.plan.knobs.max_sessions < Knobs::default().max_sessions;
         let may_be_full = is_write
             && error == CallError::Refused
-            && self.shared.spec.settings.contains_key(labrpc::settings::DISK_ROOM_LEFT.name);
+            && self.shared.plan.settings.contains_key(labrpc::settings::DISK_ROOM_LEFT.name);
         let is_excused = may_be_evicted || may_be_full || error == CallError::Unsupported;
         if self.env.now() < deadline && !is_excused {
             self.lab.report(&ClientReport::GaveUp { failure: failure.clone(), is_write });

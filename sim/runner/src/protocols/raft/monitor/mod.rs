@@ -26,12 +26,14 @@ use labrpc::sim::{DiskAct, EventTime, Observed, Packet, SendOutcome, SimCommand,
 use labrpc::{EntryPayload, Event, Index, Members, NodeId, Role, Term};
 use read_ages::ReadAges;
 use shards::ShardTracker;
+use sim_model::system::SystemUnderTest;
 use sim_model::system::{DiskPart, DurableChange, MessageClass};
 use sim_oracle::ClusterOracle;
 use sim_oracle::{
     Fact, GroupIndex, Oracles, ServiceMarks, Violation, hash_of_command, hash_of_payload,
     recovery_violation, runner_violation,
 };
+use std::sync::Arc;
 
 /// Judges the run of a Raft, or of a service on top of one.
 pub struct RaftMonitor {
@@ -54,21 +56,21 @@ pub struct RaftMonitor {
 }
 
 impl RaftMonitor {
-    pub fn new(ledger: RunLedger) -> RaftMonitor {
-        let RunLedger { system, plan, .. } = &ledger;
+    pub fn new(ledger: RunLedger, system: &Arc<dyn SystemUnderTest>) -> RaftMonitor {
+        let plan = &ledger.plan;
         let servers = plan.server_count();
-        let operators = ledger.spec.operators.len();
-        let follows_reads = ledger.spec.is_strict() && !ledger.options.capabilities.own_state;
+        let operators = plan.operators.len();
+        let follows_reads = plan.is_strict() && !ledger.options.capabilities.own_state;
         RaftMonitor {
             confirmations: follows_reads.then(Confirmations::default),
-            oracles: Oracles::of(&ledger.spec, system),
+            oracles: Oracles::new(plan, system),
             early_failure: None,
             disks: Disks::new(system.clone(), servers),
             applied: AppliedEntries::new(servers, plan.groups),
             shards: ShardTracker::new(servers),
             disturbances: Disturbances::new(
                 system.kinds(MessageClass::ServiceRequest).to_vec(),
-                ledger.spec.settings.contains_key(SHARD_DELETIONS.name),
+                plan.settings.contains_key(SHARD_DELETIONS.name),
             ),
             controller: ControllerHistory::default(),
             marks: ServiceMarks::default(),
