@@ -59,8 +59,6 @@ pub use procedure::ProcedureError;
 pub use rsm::writes::{AppliesWrites, LoggedWrite, WithWrites};
 pub use shardkv::machine::ShardKvMachine;
 pub use shardkv::store::write::GroupWrite;
-#[cfg(feature = "sim")]
-pub use suites::operated::suites_with_operators;
 
 #[cfg(feature = "sim")]
 mod handlers;

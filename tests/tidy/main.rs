@@ -51,7 +51,7 @@ fn examine(source: &Source) -> Vec<Finding> {
 fn the_tree_is_tidy() {
     let tree = source::tree(repository());
     assert_complete(&tree);
-    one_protocol::assert_one_caller(&tree);
+    one_protocol::assert_no_flags(&tree);
     own_rules::assert_no_shared_logic(&tree);
     let mut report = String::new();
     for source in &tree {
