@@ -25,7 +25,6 @@
 pub mod campaign;
 mod check_history;
 pub mod cli;
-mod compat;
 pub mod explain;
 pub mod history;
 pub mod prelude;

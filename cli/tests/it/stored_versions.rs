@@ -190,14 +190,14 @@ fn newer_events_are_refused_before_their_unknown_keys() {
 }
 
 #[test]
-fn results_state_their_version_and_keep_their_earlier_keys() {
+fn results_state_their_version() {
     let path = file("results.json", "");
     run(&["run", "re-election", "--seeds", "2", "--disable", "progress", "--json", &path], 0);
     let text = read(path.as_ref());
     assert_eq!(text.lines().count(), 2);
     for line in text.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()) {
-        assert_eq!((&line["format"], &line["mute"]), (&json!(3), &json!(["progress"])));
-        assert_eq!(line["disabled_checks"], line["mute"]);
+        assert_eq!((&line["format"], &line["disabled_checks"]), (&json!(3), &json!(["progress"])));
+        assert_eq!(line.get("mute"), None);
     }
     let report = run(&["report", &file("results-bom.json", &format!("\u{feff}{text}"))], 0);
     assert!(report.contains("2 runs:") && !report.contains("format 1"), "{report}");

@@ -6,9 +6,6 @@
 #![warn(missing_docs)]
 
 pub mod checks;
-#[doc(hidden)]
-pub mod compat;
-mod field_path;
 pub mod kit;
 pub mod plan;
 mod plan_file;

@@ -2,7 +2,7 @@
 //! the files.
 
 use super::tested::Tested;
-use crate::compat::files::results;
+use crate::oracle::MARKS;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
@@ -31,13 +31,10 @@ pub(super) fn write(content: &impl Serialize, tested: &Tested) -> serde_json::Re
     struct Versioned<'a, T> {
         #[serde(flatten)]
         content: &'a T,
-        #[serde(flatten)]
-        earlier_keys: Map<String, Value>,
         tested: &'a Tested,
         format: u64,
     }
-    let earlier_keys = results::earlier_keys(&serde_json::to_value(content)?);
-    serde_json::to_vec(&Versioned { content, earlier_keys, tested, format: FORMAT })
+    serde_json::to_vec(&Versioned { content, tested, format: FORMAT })
 }
 
 /// The format in which a line was written, and its content in today's form.
@@ -50,20 +47,19 @@ pub(super) fn read(text: &[u8]) -> Result<(u64, Map<String, Value>), LineError> 
         true => "the line is incomplete: its writer was stopped".into(),
         false => error.to_string().replace(" at line 1 column ", ", column "),
     })?;
-    let format = match line.get("format") {
-        None => results::unmarked_format(&line),
-        Some(format) => (format.as_u64().filter(|format| *format > 0))
-            .ok_or_else(|| format!("`format` is {format}; in results, it is a number from 1"))?,
+    let number = |format: &Value| {
+        (format.as_u64().filter(|format| *format > 0))
+            .ok_or_else(|| format!("`format` is {format}; in results, it is a number from 1"))
     };
-    match format {
-        1 | 2 => results::upgrade(&mut line, format),
-        FORMAT => {}
-        _ => return Err(LineError::Newer(format)),
+    let stated = line.get("format").map(number).transpose()?;
+    let format = migrate::results::upgrade(&mut line, stated, MARKS.len());
+    if format > FORMAT {
+        return Err(LineError::Newer(format));
     }
     Ok((format, line))
 }
 
-/// Removes what a line says about its program. Lines of release 0.1.2 and earlier say nothing.
+/// Removes what a line says about its program. It may say nothing.
 pub(super) fn take_tested(line: &mut Map<String, Value>) -> Result<Option<Tested>, String> {
     let tested = line.remove("tested").unwrap_or_default();
     serde_json::from_value(tested).map_err(|why| format!("tested: {why}"))

@@ -2,4 +2,3 @@
 //! other module knows them.
 
 mod calls;
-pub(crate) mod files;

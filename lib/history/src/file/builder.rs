@@ -12,7 +12,7 @@ use crate::call::KvCall;
 use crate::parse::{self, nanos, process_id, string};
 use crate::txn_json::Fields;
 use crate::view::HistoryView;
-use crate::{At, Call, OpId, Operation, Outcome, ProcessId, Reply, compat, version};
+use crate::{At, Call, OpId, Operation, Outcome, ProcessId, Reply, version};
 use kvapi::{Txn, TxnReply};
 use serde_json::Value as Json;
 use std::collections::BTreeMap;
@@ -46,10 +46,10 @@ pub fn read_file(
         result => return result,
     };
     // Another version of the format may be the reason. Only then is a second pass worthwhile.
-    let (mut entries, mut faults) = (entries()?, compat::files::NamedFaults::default());
+    let (mut entries, mut faults) = (entries()?, migrate::history::NamedFaults::default());
     while let Some((place, entry)) = entries.next_entry()? {
         version::check(&entry).map_err(|why| place.error(why))?;
-        faults.observe(&entry);
+        faults.observe(&entry, version::of(&entry), |f| crate::parse::foreign_model(f).is_some());
     }
     if faults.are_present() { read(true) } else { Err(error) }
 }
@@ -122,7 +122,8 @@ impl<'o> HistoryBuilder<'o> {
     }
 
     fn is_fault(&self, entry: &Json) -> bool {
-        entry["process"] == "nemesis" || (self.has_named_faults && compat::files::is_fault(entry))
+        entry["process"] == "nemesis"
+            || (self.has_named_faults && migrate::history::is_fault(entry))
     }
 
     fn check_memory(&self, place: FilePlace) -> Result<(), HistoryError> {

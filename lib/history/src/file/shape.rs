@@ -5,7 +5,7 @@ use super::micro;
 use super::micro::TxnWorkload;
 use super::options::HistoryOptions;
 use crate::parse::canonical;
-use crate::{compat, version};
+use crate::version;
 use serde_json::Value as Json;
 
 #[derive(Clone, Copy, Default)]
@@ -33,7 +33,7 @@ impl FileShape {
         let key_field = options.key_field.as_deref().unwrap_or("key");
         while let Ok(Some((_, entry))) = entries.next_entry() {
             shape.is_own |=
-                version::of(&entry).is_some() || compat::files::is_own(&entry, &entries.text);
+                version::of(&entry).is_some() || migrate::history::is_own(&entry, &entries.text);
             shape.is_edn = entries.is_edn;
             if entry["process"] != "nemesis" && shape.is_settled_by(&entry, key_field) {
                 break;

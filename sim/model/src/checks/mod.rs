@@ -1,7 +1,6 @@
 //! What a check is, and what it reports. No check is implemented here.
 
 mod fact_kind;
-mod moved_files;
 mod names;
 #[doc(hidden)]
 pub mod signature;

@@ -2,28 +2,11 @@
 //! versions of a library. Signatures group failures, and name those that are known.
 
 use super::Violation;
-use super::moved_files::with_earlier_paths;
 use std::fmt;
 
 /// In place of a check, this matches all checks.
 pub const ANY_CHECK: &str = "*";
 const WITH: &str = " (with setting ";
-/// Words of messages in release 0.1.2, which users have stored in signatures, and those of today.
-const REWORDED: [(&str, &str); 10] = [
-    ("if the power failed now, could not use its disk", "has written files that are unsafe"),
-    ("could not use its disk", "files that are unsafe"),
-    ("is not the result of", "is not the correct result of"),
-    ("read a value that its key does not have", "read something other than the state of its key"),
-    (
-        "scanned keys or values that differ from those",
-        "scanned a page that does not match the state",
-    ),
-    ("but returned", "but must return"),
-    ("did not own the shard", "may not serve the shard"),
-    ("but has replaced it", "but should have replaced it"),
-    ("of has replaced it", "of should have replaced it"),
-    ("without a fault", "without a new fault"),
-];
 
 /// Failures of one suite with equal signatures probably have the same cause.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -83,17 +66,14 @@ impl Signature {
 
     /// Whether this signature, which a user has given, matches that of a failure.
     pub fn matches(&self, failure: &Signature) -> bool {
-        let reworded =
-            || REWORDED.iter().fold(self.pattern.clone(), |it, (old, new)| it.replace(old, new));
-        let has_moved =
-            || with_earlier_paths(&failure.pattern).any(|it| it.contains(&self.pattern));
-        // Release 0.1.3 reported a student's wrong index as a lack of progress.
-        let was_progress =
-            self.check == "progress" && failure.pattern.ends_with("the command is committed at");
-        (self.check == ANY_CHECK || self.check == failure.check || was_progress)
-            && (failure.pattern.contains(&self.pattern)
-                || failure.pattern.contains(&reworded())
-                || has_moved())
+        let (check, text) = migrate::signature::upgrade(
+            &self.check,
+            &self.pattern,
+            &failure.check,
+            &failure.pattern,
+        );
+        (check == ANY_CHECK || check == failure.check)
+            && failure.pattern.contains(&text)
             && (self.line.is_none() || self.line == failure.line)
     }
 

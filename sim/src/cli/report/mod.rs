@@ -9,7 +9,6 @@ use crate::campaign::{
     self, AsideCounts, FileSummary, Job, KnownRuns, Merged, Run, RunCommands, Seeds, Series,
     SetAside, format_count,
 };
-use crate::compat::files::results;
 use crate::oracle::MARKS;
 use crate::oracle::pairs::IDLE_RUN;
 use crate::scenario::Suite;
@@ -269,7 +268,7 @@ fn remarks(merged: &Merged) -> String {
     text.push_str(&campaign::coverage_notes(merged.skipped, &merged.waived, &merged.not_checked));
     text.push_str(&campaign::idle_note(&merged.marks, merged.len()));
     for (format, runs) in merged.older_runs() {
-        text.push_str(&results::remark(format, &format_count(runs, "run")));
+        text.push_str(&migrate::results::remark(format, &format_count(runs, "run")));
     }
     text
 }

@@ -1,8 +1,8 @@
-//! Histories in format 1, which 220e376 read. Every client had a number there, and every name in
+//! Histories in format 1, which 0.1.0 read. Every client had a number there, and every name in
 //! `process` marked an annotation. Today only `nemesis` does.
+//!
+//! A history can be larger than memory, so this module judges its entries one by one.
 
-use crate::parse::foreign_model;
-use crate::version;
 use serde_json::Value as Json;
 
 const OPERATIONS: [&str; 9] =
@@ -10,9 +10,9 @@ const OPERATIONS: [&str; 9] =
 
 /// Whether an entry can be a client's, perhaps with a mistake. To take it for a fault would leave
 /// its operation unchecked.
-fn resembles_operation(entry: &Json) -> bool {
+fn resembles_operation(entry: &Json, is_foreign_operation: fn(&str) -> bool) -> bool {
     let is_named = |f: &str| {
-        foreign_model(f).is_some() || OPERATIONS.iter().any(|name| name.eq_ignore_ascii_case(f))
+        is_foreign_operation(f) || OPERATIONS.iter().any(|name| name.eq_ignore_ascii_case(f))
     };
     let has_result = entry["type"] == "ok" && entry.get("value").is_some();
     entry["type"] != "info"
@@ -21,35 +21,43 @@ fn resembles_operation(entry: &Json) -> bool {
 
 /// Whether a history has faults under other names than `nemesis`, and no client with a name.
 #[derive(Default)]
-pub(crate) struct NamedFaults {
+pub struct NamedFaults {
     has_client: bool,
     has_fault: bool,
     is_excluded: bool,
 }
 
 impl NamedFaults {
-    pub fn observe(&mut self, entry: &Json) {
-        self.is_excluded |= version::of(entry).is_some_and(|version| version != "1");
+    /// Takes the next entry, and the `version` that it states. `is_foreign_operation` recognizes
+    /// the operations of models that the reader lacks.
+    pub fn observe(
+        &mut self,
+        entry: &Json,
+        version: Option<&str>,
+        is_foreign_operation: fn(&str) -> bool,
+    ) {
+        self.is_excluded |= version.is_some_and(|version| version != "1");
         match entry["process"].as_str() {
             None => self.has_client = true,
             Some("nemesis") => {}
-            Some(_) if resembles_operation(entry) => self.is_excluded = true,
+            Some(_) if resembles_operation(entry, is_foreign_operation) => self.is_excluded = true,
             Some(_) => self.has_fault = true,
         }
     }
 
+    /// Whether the entries so far are those of such a history.
     pub fn are_present(&self) -> bool {
         self.has_client && self.has_fault && !self.is_excluded
     }
 }
 
 /// Whether an entry is a fault, in a history with [`NamedFaults`].
-pub(crate) fn is_fault(entry: &Json) -> bool {
+pub fn is_fault(entry: &Json) -> bool {
     entry["process"].is_string()
 }
 
-/// Whether an operation is written exactly as by 220e376 and 6f36aba7, which added no mark.
-pub(crate) fn is_own(entry: &Json, text: &[u8]) -> bool {
+/// Whether an operation is written exactly as by 0.1.0 and 0.1.1, which added no mark.
+pub fn is_own(entry: &Json, text: &[u8]) -> bool {
     ["index", "time", "process"].iter().all(|field| entry[field].is_u64())
         && (entry["key"].is_string() || entry["value"][0]["f"].is_string())
         && !matches!(entry["f"].as_str(), Some("read" | "write"))

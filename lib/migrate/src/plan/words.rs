@@ -1,7 +1,7 @@
-//! Replaces the words of 220e376 in the text of a plan. Every line stays where it is, so an error
+//! Replaces the words of 0.1.0 in the text of a plan. Every line stays where it is, so an error
 //! in the new text has a place in the user's file.
 
-use super::check_name;
+use crate::checks::check_name;
 use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use std::fmt;
 
@@ -37,18 +37,18 @@ const KEYS: [(&[&str], &str, &str); 23] = [
 ];
 
 /// The text of a plan in today's words.
-pub(crate) struct Reworded<'t> {
+pub(super) struct Reworded<'t> {
     original: &'t str,
     /// Slices of `original` in their order, each with its replacement.
     replacements: Vec<(&'t str, &'t str)>,
-    /// Whether the plan may have the keys of 220e376.
+    /// Whether the plan may have the keys of 0.1.0.
     may_be_old: bool,
     has_old_key: bool,
 }
 
 impl<'t> Reworded<'t> {
-    /// Both 220e376 and 6f36aba7 marked their plans as format 1, so only the keys distinguish them.
-    pub(crate) fn of(original: &'t str, format: Option<u64>) -> Reworded<'t> {
+    /// Both 0.1.0 and 0.1.1 marked their plans as format 1, so only the keys distinguish them.
+    pub(super) fn of(original: &'t str, format: Option<u64>) -> Reworded<'t> {
         let may_be_old = format.is_none_or(|format| format == 1);
         let mut plan =
             Reworded { original, replacements: Vec::new(), may_be_old, has_old_key: false };
@@ -58,12 +58,12 @@ impl<'t> Reworded<'t> {
         plan
     }
 
-    /// Whether the plan is one of 220e376.
-    pub(crate) fn is_old(&self) -> bool {
+    /// Whether the plan is one of 0.1.0.
+    pub(super) fn is_old(&self) -> bool {
         self.has_old_key
     }
 
-    pub(crate) fn text(&self) -> String {
+    pub(super) fn text(&self) -> String {
         let (mut text, mut copied) = (String::with_capacity(self.original.len()), 0);
         for (old, new) in &self.replacements {
             text.extend([&self.original[copied..self.offset(old)], new]);
@@ -73,7 +73,7 @@ impl<'t> Reworded<'t> {
     }
 
     /// The column in the original for a place in [`Reworded::text`]. Both count bytes, from 1.
-    pub(crate) fn original_column(&self, line: usize, mut column: usize) -> usize {
+    pub(super) fn original_column(&self, line: usize, mut column: usize) -> usize {
         let before = self.original.split_inclusive('\n').take(line.saturating_sub(1));
         let start: usize = before.map(str::len).sum();
         for (old, new) in &self.replacements {

@@ -54,7 +54,7 @@ const MOVED: &[(&str, &str)] = &[
 ];
 
 /// The pattern of a failure as earlier releases would have written it, if its file has moved.
-pub(crate) fn with_earlier_paths(pattern: &str) -> impl Iterator<Item = String> {
+pub(super) fn with_earlier_paths(pattern: &str) -> impl Iterator<Item = String> {
     let moves = MOVED.iter().filter(move |(_, new)| pattern.contains(new));
     moves.map(move |(old, new)| pattern.replace(new, old))
 }
