@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
 /// This package, and all of ours that it depends on.
-const PACKAGES: [&str; 20] = [
+const PACKAGES: [&str; 21] = [
     "course/labs",
     "course/macros",
     "course/solution",
@@ -16,6 +16,7 @@ const PACKAGES: [&str; 20] = [
     "lib/kvapi",
     "labgob",
     "labrpc",
+    "lib/migrate",
     "lib/protocols",
     "sim",
     "sim/check",

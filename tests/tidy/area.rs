@@ -64,7 +64,6 @@ const AROUND: Area = Area { places: &[], may_name: &[], world: World::Outside, p
 
 const AREAS: &[Area] = &[
     // The `compat` module of a package is at its edge, so it may name every layer of the package.
-    Area { places: &["sim/src/compat/"], may_name: ANY_DEPENDENCY, ..AROUND },
     Area {
         places: &["labrpc/src/compat/"],
         may_name: &["labgob", "labrpc", "labrpc::net", "labrpc::sim", "tokio"],
@@ -146,7 +145,9 @@ const AREAS: &[Area] = &[
     Area { places: &["lib/kvapi/"], world: World::Pure, ..INSIDE },
     Area { places: &["lib/protocols/src/"], may_name: &["futures"], ..INSIDE },
     Area { places: &["lib/protocols/"], may_name: ANY_DEPENDENCY, prints: true, ..AROUND },
-    // Histories. This package imports only `kvapi`, because both clients and checkers use it.
+    // Conversions from text to text. Its module `history` is not the package of that name.
+    Area { places: &["lib/migrate/"], may_name: &["history"], world: World::Pure, ..INSIDE },
+    // Histories. This package imports little, because both clients and checkers use it.
     Area { places: &["lib/history/"], may_name: &["history"], ..INSIDE },
     // Timelines. Both the simulator and real nodes make them, so this package knows neither.
     Area { places: &["lib/timeline/"], may_name: &["labrpc"], ..INSIDE },
