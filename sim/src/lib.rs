@@ -66,6 +66,7 @@ pub mod lin {
 
 /// The checks that are made at every event of a run: see [`sim_oracle`].
 pub mod oracle {
+    pub use sim_model::checks::ViolationFacts;
     pub use sim_oracle::{
         ALWAYS_ENABLED, CheckInfo, CheckResult, Committed, Configuration, Durable, EntryDigest,
         Fact, FactKind, GhostServer, GhostState, GroupLoad, Invariant, LogView, MARKS, Mark,

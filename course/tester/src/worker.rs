@@ -9,6 +9,7 @@ pub use crate::sandbox::MEMORY_LIMIT;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
 use sim::campaign::{Finding, Job, RunCommands, failure_report};
+use sim::oracle::Violation;
 use sim::plan::Plan;
 use sim::record_last_run;
 use sim::runner::{Record, RunOutcome, run_plan};
@@ -147,7 +148,7 @@ fn explain(suite: &Suite, mut plan: Plan, budget: u64) -> Option<ShownFailure> {
     }
     let mut run = run_plan(&suite.system, &plan, Record::Everything);
     let RunOutcome::Violated(violation) = &mut run.outcome else { return None };
-    violation.detail = portable(&violation.detail).chars().take(MAX_DETAIL_CHARS).collect();
+    violation.detail = portable(violation).chars().take(MAX_DETAIL_CHARS).collect();
     let finding = Finding::Violation(violation.clone());
     let report = failure_report(&commands, &Job::of(&plan), &finding, Some(&run), Screen::PLAIN);
     shown(&plan, report, &run.timeline())
@@ -196,8 +197,10 @@ pub fn save_command(scenario: &str, plan: &str) -> String {
 }
 
 /// Removes the directories of this machine from the location of a panic in a library.
-fn portable(detail: &str) -> String {
-    let Some((message, place)) = detail.rsplit_once(" (at /") else { return detail.into() };
+fn portable(Violation { detail, facts, .. }: &Violation) -> String {
+    let Some(place) = facts.place.as_deref().filter(|place| place.starts_with('/')) else {
+        return detail.clone();
+    };
     let package = place.rfind("/src/").and_then(|src| place[..src].rfind('/'));
-    format!("{message} (at {}", &place[package.map_or(0, |slash| slash + 1)..])
+    detail.replace(place, &place[package.unwrap_or(0) + 1..])
 }

@@ -38,7 +38,7 @@ pub use {
     catalog::all_checks,
     groups::Oracles,
     raft::membership_change::check_members_in_use,
-    raft::stalemate::describe_stalemate,
+    raft::stalemate::{Stalemate, describe_stalemate},
     raft::{Oracle, recovery_violation},
     store::expiry::ExpiringKey,
 };

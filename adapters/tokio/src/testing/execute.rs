@@ -82,11 +82,10 @@ pub(super) fn execute(
 /// The runner names the node of a panic as a server, even if it is that of a client.
 fn name_client(report: &mut RunReport) {
     if let RunOutcome::Violated(violation) = &mut report.outcome
-        && let Some((node, message)) = violation.detail.split_once(" panicked: ")
-        && let Some(node) = node.strip_prefix('S').and_then(|it| it.parse::<u32>().ok())
-        && node > report.servers
+        && let Some(node) = violation.facts.node.filter(|node| node.0 > report.servers)
     {
-        violation.detail = format!("C{} panicked: {message}", node - report.servers);
+        let client = format!("C{}", node.0 - report.servers);
+        violation.detail = violation.detail.replacen(&node.to_string(), &client, 1);
     }
 }
 

@@ -74,8 +74,8 @@ fn renamed_in(part: &str) -> &'static [(&'static str, &'static CheckInfo)] {
 
 fn taught(part: &str, mut found: Violation) -> Violation {
     if let Some((_, shown)) = renamed_in(part).iter().find(|(name, _)| *name == found.check) {
-        let Violation { detail, event, at, .. } = found;
-        found = Violation { detail, event, at, ..without_detail(shown) };
+        let Violation { detail, event, at, facts, .. } = found;
+        found = Violation { detail, event, at, facts, ..without_detail(shown) };
     }
     let mut advice = Vec::new();
     for lesson in lessons_of(part, &found) {

@@ -9,6 +9,7 @@ pub use fact_kind::FactKind;
 pub(crate) use names::NEED_DISKS;
 pub use names::{ALWAYS_ENABLED, CHECK_NAMES};
 
+use labrpc::NodeId;
 use labrpc::sim::EventTime;
 use serde::{Deserialize, Serialize};
 
@@ -85,6 +86,31 @@ pub struct Violation {
     pub event: u64,
     /// The virtual time of that event, in nanoseconds.
     pub at: u64,
+    /// What programs need to know about it, so that they do not have to read `detail`.
+    #[serde(default, skip_serializing_if = "ViolationFacts::is_empty")]
+    pub facts: ViolationFacts,
+}
+
+/// The facts that tell the violations of one check apart. Each is absent unless it is known.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct ViolationFacts {
+    /// The node that panicked.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub node: Option<NodeId>,
+    /// Where Rust code panicked, as `FILE:LINE:COLUMN`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub place: Option<String>,
+    /// What held the system up, if the violation is a timeout.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub obstacle: Option<String>,
+}
+
+impl ViolationFacts {
+    fn is_empty(&self) -> bool {
+        *self == ViolationFacts::default()
+    }
 }
 
 impl Violation {
@@ -98,6 +124,7 @@ impl Violation {
             detail,
             event: stamp.nth,
             at: stamp.at.nanos(),
+            facts: ViolationFacts::default(),
         }
     }
 

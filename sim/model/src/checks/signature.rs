@@ -21,25 +21,18 @@ pub struct Signature {
 
 impl Signature {
     pub fn of(violation: &Violation) -> Signature {
-        Signature::new(&violation.check, &violation.detail)
+        let Violation { check, detail, facts, .. } = violation;
+        let line = facts.place.as_deref().and_then(|place| position(place).first().copied());
+        Signature { check: check.clone(), pattern: pattern(detail), line, setting: None }
     }
 
     /// Whether a smaller plan's violation can stand for this one. Unrelated mistakes end in a panic
-    /// or a timeout, so its place, or the stalemate that its message ends with, must stay.
+    /// or a timeout, so its place or its obstacle must stay.
     pub fn has_same_cause(original: &Violation, other: &Violation) -> bool {
-        let cause = |it: &Violation| match &*it.check {
-            "panic" => split_place(&it.detail).1.map(String::from),
-            "progress" | "convergence" | "agreement" => {
-                Some(pattern(it.detail.lines().next()?.rsplit_once("; ")?.1))
-            }
-            _ => None,
-        };
-        original.check == other.check && cause(original).is_none_or(|it| cause(other) == Some(it))
-    }
-
-    fn new(check: &str, detail: &str) -> Signature {
-        let line = split_place(detail).1.and_then(|place| position(place).first().copied());
-        Signature { check: check.into(), pattern: pattern(detail), line, setting: None }
+        let obstacle = |it: &Violation| it.facts.obstacle.as_deref().map(pattern);
+        original.check == other.check
+            && (original.facts.place.is_none() || original.facts.place == other.facts.place)
+            && obstacle(original).is_none_or(|it| obstacle(other) == Some(it))
     }
 
     /// Reads `CHECK` or `CHECK: TEXT`. A final `FILE:LINE` selects that line. `FILE:LINE:COLUMN`
@@ -163,6 +156,36 @@ fn without_version(directory: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::checks::CheckInfo;
+    use labrpc::Time;
+    use labrpc::sim::EventTime;
+
+    fn violation(check: &'static str, detail: &str) -> Violation {
+        let stamp = EventTime { at: Time::ZERO, nth: 0 };
+        let mut found =
+            Violation::of(&CheckInfo::external(check, "", "", ""), detail.into(), stamp);
+        found.facts.place = split_place(detail).1.map(String::from);
+        found
+    }
+
+    fn signature(check: &'static str, detail: &str) -> Signature {
+        Signature::of(&violation(check, detail))
+    }
+
+    #[test]
+    fn the_facts_and_not_the_text_decide_whether_two_causes_are_the_same() {
+        let stalled = |detail, obstacle: &str| {
+            let mut found = violation("progress", detail);
+            found.facts.obstacle = Some(obstacle.into());
+            found
+        };
+        let original = stalled("late; a", "S1 refuses");
+        assert!(Signature::has_same_cause(&original, &stalled("late; b", "S2 refuses")));
+        assert!(!Signature::has_same_cause(&original, &stalled("late; a", "S1 waits")));
+        let panic_at = |line| violation("panic", &format!("S1 panicked: no (at a.rs:{line}:1)"));
+        assert!(Signature::has_same_cause(&panic_at(1), &panic_at(1)));
+        assert!(!Signature::has_same_cause(&panic_at(1), &panic_at(2)));
+    }
 
     #[test]
     fn a_signature_with_the_words_of_an_earlier_release_still_matches() {
@@ -171,20 +194,20 @@ mod tests {
         )
         .unwrap();
         let detail = "S1 has written files that are unsafe: it is torn";
-        assert!(given.matches(&Signature::new("recovery", detail)));
+        assert!(given.matches(&signature("recovery", detail)));
     }
 
     #[test]
     fn a_signature_still_matches_a_panic_whose_file_has_moved() {
         let given = Signature::parse("panic: panicked: no (at src/raft/reads.rs)").unwrap();
-        let panic_in = |file| Signature::new("panic", &format!("S1 panicked: no (at {file}:7:9)"));
+        let panic_in = |file| signature("panic", &format!("S1 panicked: no (at {file}:7:9)"));
         assert!(given.matches(&panic_in("src/raft/extensions/reads.rs")));
         assert!(!given.matches(&panic_in("src/raft/extensions/repair.rs")));
     }
 
     #[test]
     fn a_signature_ignores_numbers_keys_and_sets_but_not_the_place_of_a_panic() {
-        let same = |one, other| Signature::new("a", one) == Signature::new("a", other);
+        let same = |one, other| signature("a", one) == signature("a", other);
         assert!(same("S4 commits #54 on {S1 S2}", "S1 commits #7 on {S3}"));
         assert!(same("`k = a` is lost, \"x\" is [a, [b]]", "`j = b c` is lost, \"y z\" is []"));
         assert!(!same("S4 commits #54", "S4 truncates #54"));
@@ -210,7 +233,7 @@ mod tests {
 
     #[test]
     fn a_given_signature_matches_by_its_check_its_text_and_its_line() {
-        let failure = Signature::new("panic", "S1: term 0 is bad (at /a/raft-0.7.0/src/x.rs:7:9)");
+        let failure = signature("panic", "S1: term 0 is bad (at /a/raft-0.7.0/src/x.rs:7:9)");
         let matches = |given| Signature::parse(given).unwrap().matches(&failure);
         let pasted = "panic: S3: term 4 is bad (at /b/raft-0.6.0/src/x.rs:5:1)";
         for given in ["panic", "*: term 9 is", "panic: raft/src/x.rs", "panic: x.rs:7", pasted] {

@@ -374,7 +374,9 @@ fn a_stalemate_blames_an_outdated_voter_only_if_its_vote_is_needed() {
     let blames = |connected: &[u32]| {
         let part = NodeSet::from_iter(connected.iter().copied().map(node));
         let reach = |from: labrpc::NodeId| if part.contains(from) { part } else { from.into() };
-        super::stalemate::describe_stalemate(&it.known, &reach).contains("does not know it")
+        super::stalemate::describe_stalemate(&it.known, &reach)
+            .shape
+            .is_some_and(|shape| shape.contains("does not know it"))
     };
     assert_eq!((blames(&[1, 2]), blames(&[1, 2, 3])), (true, false));
 }
@@ -471,6 +473,8 @@ fn a_leader_adopts_a_commit_only_if_no_log_can_replace_the_entry() {
 
 fn stalemate_of_two<I: Invariant>(it: &Harness<I>) -> String {
     super::stalemate::describe_stalemate(&it.known, &|_| NodeSet::from_iter([node(1), node(2)]))
+        .shape
+        .unwrap_or_default()
 }
 
 #[test]
@@ -480,7 +484,7 @@ fn a_stalemate_names_a_follower_that_keeps_refusing() {
     (1..=2).for_each(|n| it.emit(n, appended(1, 1, "a")).unwrap());
     let refusal = MessageSummary::AppendReply { term: Term(1), match_index: None };
     (0..20).for_each(|_| reply(&mut it, refusal).unwrap());
-    assert!(stalemate_of_two(&it).starts_with("; S2 refuses each request"));
+    assert!(stalemate_of_two(&it).starts_with("S2 refuses each request"));
     reply(&mut it, ACK).unwrap();
     assert!(!stalemate_of_two(&it).contains("refuses"));
 }

@@ -7,11 +7,17 @@ use labrpc::sim::NodeSet;
 use labrpc::{Index, NodeId, Role, Term};
 use sim_model::system::QuorumFor;
 
-/// The end of the message of a timeout: the shape of the stalemate, if it is a known one, and a
-/// line for each running server. `reach` returns the running servers with which a server can
-/// exchange messages, itself included.
-#[doc(hidden)]
-pub fn describe_stalemate(known: &GhostState, reach: &dyn Fn(NodeId) -> NodeSet) -> String {
+/// What the state of the servers says about a timeout.
+#[derive(Default)]
+pub struct Stalemate {
+    /// A clause that names its shape, if it is a known one.
+    pub shape: Option<String>,
+    /// An indented line for each running server, each after a line break.
+    pub servers: String,
+}
+
+/// `reach` returns the running servers with which a server can exchange messages, itself included.
+pub fn describe_stalemate(known: &GhostState, reach: &dyn Fn(NodeId) -> NodeSet) -> Stalemate {
     let line = |(node, server): (NodeId, &GhostServer)| {
         let Memory { term, role, log, commit, .. } = server.memory.as_ref()?;
         let (last, last_term, applied) = (log.last(), log.last_term(), server.applied);
@@ -22,8 +28,8 @@ pub fn describe_stalemate(known: &GhostState, reach: &dyn Fn(NodeId) -> NodeSet)
             reach(node)
         ))
     };
-    let shape = find_stalemate(known, reach).map(|shape| format!("; {shape}"));
-    shape.into_iter().chain(known.servers().filter_map(line)).collect()
+    let servers = known.servers().filter_map(line).collect();
+    Stalemate { shape: find_stalemate(known, reach), servers }
 }
 
 /// Says so if the server leads after a committed change has removed it.

@@ -346,10 +346,14 @@ impl PlanRunner {
         }
         self.lab.note(None, &detail);
         let is_timeout = matches!(check, "progress" | "convergence" | "agreement");
-        let why = if is_timeout { self.protocol.stalemate(self) } else { None };
-        let detail = cause.complete(detail, why.unwrap_or_default());
+        let stalemate = if is_timeout { self.protocol.stalemate(self) } else { None };
+        let stalemate = stalemate.unwrap_or_default();
+        let detail = cause.complete(&detail, &stalemate);
+        let obstacle = stalemate.shape.or(cause.evidence).filter(|_| is_timeout);
         self.lab.with_ledger(|ledger| {
-            ledger.violate(runner_violation(check, detail, ledger.stamp).with_lesson(cause.lesson));
+            let mut found = runner_violation(check, detail, ledger.stamp).with_lesson(cause.lesson);
+            found.facts.obstacle = obstacle;
+            ledger.violate(found);
         });
         self.lab.execute(SimCommand::End);
         Err(Stop::Violated)

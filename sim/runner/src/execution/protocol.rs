@@ -11,6 +11,7 @@ use labrpc::sim::{NodeSet, SimHandle};
 use labrpc::{Env, Index, NodeId, Time};
 use sim_model::plan::Client;
 use sim_model::{OperatorCommand, ProcedureFailure};
+use sim_oracle::Stalemate;
 use std::future::ready;
 use std::sync::Arc;
 
@@ -89,7 +90,7 @@ pub trait ProtocolRun: Send + Sync {
     }
 
     /// What the state of the servers adds to the message of a timeout.
-    fn stalemate(&self, _: &PlanRunner) -> Option<String> {
+    fn stalemate(&self, _: &PlanRunner) -> Option<Stalemate> {
         None
     }
 

@@ -7,6 +7,7 @@ use super::plan_runner::{PlanRunner, Proposed, Stop};
 use crate::monitor::Monitored;
 use labrpc::sim::NodeSet;
 use labrpc::{Index, NodeId, Term};
+use sim_oracle::Stalemate;
 
 /// What the evidence says about a violation.
 #[derive(Default)]
@@ -41,13 +42,17 @@ impl Cause {
         )
     }
 
-    /// Adds the evidence and the [`stalemate`](super::ProtocolRun::stalemate) to a message. The
-    /// shape of a stalemate stays at the end of the first line, where signatures expect it.
-    pub(super) fn complete(&self, detail: String, stalemate: String) -> String {
-        let Some(evidence) = &self.evidence else { return detail + &stalemate };
-        match stalemate.split_at(stalemate.find('\n').unwrap_or(stalemate.len())) {
-            ("", servers) => format!("{detail}; {evidence}{servers}"),
-            (shape, servers) => format!("{detail}{shape}\n    {evidence}{servers}"),
+    /// Adds the evidence and the stalemate to a message. The shape of the stalemate says more than
+    /// the evidence, so it gets the place on the first line.
+    pub(super) fn complete(
+        &self,
+        detail: &str,
+        Stalemate { shape, servers }: &Stalemate,
+    ) -> String {
+        match (shape, &self.evidence) {
+            (Some(shape), Some(evidence)) => format!("{detail}; {shape}\n    {evidence}{servers}"),
+            (Some(clause), None) | (None, Some(clause)) => format!("{detail}; {clause}{servers}"),
+            (None, None) => format!("{detail}{servers}"),
         }
     }
 }
@@ -254,8 +259,11 @@ fn wrong_index(Proposed { at, index, .. }: &Proposed, copy: Index) -> (String, &
 
 #[test]
 fn the_evidence_ends_the_first_line_unless_a_stalemate_does() {
-    let complete = |it: &str| Cause::of("why".into(), "").complete("late".into(), it.into());
-    assert_eq!(complete(""), "late; why");
-    assert_eq!(complete("\n    S1"), "late; why\n    S1");
-    assert_eq!(complete("; shape\n    S1"), "late; shape\n    why\n    S1");
+    let complete = |shape: Option<&str>, servers: &str| {
+        let stalemate = Stalemate { shape: shape.map(String::from), servers: servers.into() };
+        Cause::of("why".into(), "").complete("late", &stalemate)
+    };
+    assert_eq!(complete(None, ""), "late; why");
+    assert_eq!(complete(None, "\n    S1"), "late; why\n    S1");
+    assert_eq!(complete(Some("shape"), "\n    S1"), "late; shape\n    why\n    S1");
 }

@@ -25,7 +25,7 @@ use monitor::RaftMonitor;
 use sim_model::plan::Client;
 use sim_model::system::{RaftPeer, SystemUnderTest};
 use sim_model::{ClusterFiles, OperatorCommand, ProcedureFailure};
-use sim_oracle::GhostState;
+use sim_oracle::{GhostState, Stalemate};
 use std::future::poll_fn;
 use std::sync::{Arc, Mutex};
 
@@ -184,7 +184,7 @@ impl ProtocolRun for RaftRun {
         })
     }
 
-    fn stalemate(&self, runner: &PlanRunner) -> Option<String> {
+    fn stalemate(&self, runner: &PlanRunner) -> Option<Stalemate> {
         // A system with its own wording, such as a lab, may not know these terms.
         let fits = runner.plan.groups == 1 && self.shared.system.wording().is_none();
         let all = fits.then(|| runner.all())?;
