@@ -46,18 +46,13 @@ pub use check_history::ConsistencyModel;
 pub use explain::shared_prefix::run as run_with_shared_prefix;
 pub use sim_check::{KafkaLog, SetElements, check_store};
 pub use sim_model::{
-    CodeAct, CodeEvent, CodeObserver, CodeRemark, LockDelay, LockPlace, OperatorCommand,
-    PlannedCall, UserProgram, missed_situation,
+    CodeAct, CodeEvent, CodeObserver, CodeRemark, LockDelay, LockPlace, PlannedCall, UserProgram,
+    missed_situation,
 };
 pub use sim_scenarios::{Episode, FaultDraw, FaultKind, FaultProfile, SystemShape};
 
 /// A linearizability checker: see [`sim_check::lin`].
 pub mod lin {
-    #[doc(hidden)]
-    pub use sim_check::lin::{
-        ContentInterner, KeyAccess, KvModel, KvOp, Partition, PartitionOp, Partitions,
-        RegisterModel, RegisterOp, WrittenValue,
-    };
     pub use sim_check::lin::{
         Counterexample, Decision, Execution, Kv, Limits, Model, NEVER, Register, Search,
         SearchResult, Spec, Timed, Verdict, check, check_as, check_watched, check_with_hints, sort,
@@ -73,12 +68,6 @@ pub mod oracle {
         Memory, Needs, Quorums, RUNNER_CHECKS, ServiceSnapshot, Violation, When, all_checks, pairs,
         ring, runner_check, shard,
     };
-    #[doc(hidden)]
-    pub use sim_oracle::{
-        ExpiringKey, GroupIndex, INITIAL_STATE_DIGEST, MarkCounts, MarkSet, Oracle, Oracles,
-        ServiceMarks, check_members_in_use, describe_stalemate, event_at, extend_state_digest,
-        hash_of_command, hash_of_payload, recovery_violation, runner_violation,
-    };
 }
 
 /// A run as data, which can be printed, saved, edited and replayed.
@@ -89,14 +78,11 @@ pub mod plan {
         PlannedCondition, PlannedOp, PlannedTtl, PlannedTxn, ReadMode, RuleAction, SETTINGS,
         Selector, SettingInfo, Step, Trigger, TriggerEvent, Verb,
     };
-    #[doc(hidden)]
-    pub use sim_model::plan::{ExpireOption, PlannedCommand, SETTLE, check_printable};
+    pub use sim_model::{ClusterProcedure, Operator, OperatorCommand, Procedure, RingProcedure};
 }
 
 /// Runs one plan: see [`sim_runner`].
 pub mod runner {
-    #[doc(hidden)]
-    pub use sim_runner::events_of_stopped_run;
     pub use sim_runner::{
         Record, Recording, RunFork, RunOutcome, RunReport, RunSummary, StateSample, commit_unit,
         missing_history, replicated_log, run_fork_here, run_here, run_plan,
@@ -110,5 +96,3 @@ pub mod shard {
     };
     pub use sim_oracle::shard::{ConfigHistory, Ownership};
 }
-
-use sim_model::checks::signature;

@@ -24,10 +24,7 @@ pub mod shard {
 
 /// Scenarios that also draw from the seed which faults occur at all: see [`sim_scenarios::swarm`].
 pub mod swarm {
-    pub use sim_scenarios::swarm::{
-        KV_SWARMS, MASTER_SWARMS, RAFT_SWARMS, SHARD_SWARMS, TRANSITION_SWARMS,
-        nemesis_descriptions, single_nemesis,
-    };
+    pub use sim_scenarios::swarm::{nemesis_descriptions, single_nemesis};
 }
 
 /// All checks of these suites: the general ones, and those that their systems add.

@@ -106,7 +106,8 @@ fn a_violation_names_the_contradiction() {
 }
 
 fn the_html_page_shows_the_violation() {
-    let path = std::env::temp_dir().join(format!("check-history-{}.html", std::process::id()));
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("page.html");
     let (code, _) = check_history(&[
         "--html",
         path.to_str().expect("the path is valid UTF-8"),
@@ -114,7 +115,6 @@ fn the_html_page_shows_the_violation() {
         "stale-read.jsonl",
     ]);
     let page = std::fs::read_to_string(&path).expect("the page was written");
-    std::fs::remove_file(&path).expect("the page is there");
     assert_eq!(code, 1);
     // A test of the `shardlab` command looks at the rest of this page in a browser.
     assert!(page.contains("<title>linearizability violated: stale-read.jsonl</title>"), "{page}");

@@ -445,8 +445,9 @@ fn the_seed_in_the_guide_to_shrinking_fails() {
 /// The generated page also names the command that generates it.
 #[test]
 fn the_zoo_caches_its_measurements() {
-    let folder = std::env::temp_dir().join(format!("shardlab-cli-zoo-{}", std::process::id()));
-    let (cache, page) = (folder.join("cache"), folder.join("page.md"));
+    let folder = tempfile::tempdir().unwrap();
+    let cache = folder.path().join("cache");
+    let page = folder.path().join("page.md");
     let text = |path: &std::path::Path| path.to_str().expect("the path is text").to_string();
     let (cache_at, page_at) = (text(&cache), text(&page));
     let measured =
@@ -465,7 +466,6 @@ fn the_zoo_caches_its_measurements() {
     assert_eq!((measured().out, lines()), (first.out, kept));
     let page = std::fs::read_to_string(&page).expect("the page exists");
     assert!(page.contains("`shardlab zoo dup-join --quick --out "), "{page}");
-    std::fs::remove_dir_all(&folder).expect("the test may remove its files");
     refused(&["zoo", "dup-jion"], &["there is no bug `dup-jion`", "dup-join"]);
 }
 

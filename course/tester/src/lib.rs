@@ -24,10 +24,6 @@ mod txn;
 pub mod worker;
 pub mod workload;
 
-#[doc(hidden)]
-pub use raft::raft_scenarios;
-pub use sim::serializability;
-
 pub use exact_put::ExactPut;
 pub use key_group::KeyGroup;
 pub use kvraft::counter::{CounterOp, CounterRun, CounterServer};
@@ -39,12 +35,14 @@ pub use mapreduce::{
     CHECKS as JOB_CHECKS, COORDINATOR, JobLayout, JobProcess, JobProgram, JobPrograms, ProcessEnd,
     SCENARIOS as JOB_SCENARIOS, begin as begin_job, check_plan as check_job_plan,
 };
+pub use raft::raft_scenarios;
 pub use service_faults::{FaultSeries, millis_in, without_replies};
 pub use services::{
     ControllerHandle, KeyClient, KeyStore, LockHandle, ServerRole, ServiceRun, ServiceTests,
     Services,
 };
 pub use shard::{CONFIG_STORE, FIRST_GROUP, KEY_GROUP, TESTS as SHARDED_TESTS, ops::ShardOp};
+pub use sim::serializability;
 
 use shardlab_labs::{FullSubmission, Submission};
 use sim::scenario::Suite;

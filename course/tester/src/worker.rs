@@ -55,7 +55,6 @@ pub struct WatchRequest {
 impl GraderRequest {
     /// The request as JSON. The grader's package is not optimized, and would take several times as
     /// long.
-    #[doc(hidden)]
     #[inline(never)]
     pub fn to_json(&self) -> Box<RawValue> {
         serde_json::value::to_raw_value(self).expect("a plan is JSON")

@@ -47,7 +47,6 @@ pub trait RaftLibrary: Send + Sync + 'static {
         None
     }
 
-    #[doc(hidden)]
     fn program(&self) -> Option<&dyn UserProgram> {
         None
     }

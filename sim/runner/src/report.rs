@@ -220,7 +220,6 @@ impl RunSummary {
     ///
     /// # Errors
     /// The field that is wrong, and why.
-    #[doc(hidden)]
     pub fn from_value(line: serde_json::Value) -> Result<RunSummary, String> {
         serde_path_to_error::deserialize(line).map_err(|error| error.to_string())
     }

@@ -164,9 +164,9 @@ fn record(
         Repetition::Times(times) => (Vec::new(), times),
         Repetition::AfterOthers => (batch.iter().filter(|it| it.job != *job).cloned().collect(), 1),
     };
+    let directory = tempfile::tempdir()?;
     for nth in 0..times {
-        let path =
-            std::env::temp_dir().join(format!("shardlab-{}-{nth}.trace", std::process::id()));
+        let path = directory.path().join(format!("{nth}.trace"));
         tasks.push(Task {
             id: 0,
             job: job.clone(),
@@ -179,7 +179,6 @@ fn record(
     let mut traces = Vec::new();
     for path in tasks.iter().filter_map(|task| task.trace_file.as_ref()) {
         let text = std::fs::read_to_string(path).unwrap_or_default();
-        let _ = std::fs::remove_file(path);
         if traces.len() < 2 && !traces.contains(&text) {
             traces.push(text);
         }

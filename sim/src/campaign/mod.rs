@@ -37,7 +37,6 @@ pub use summary::{CampaignSummary, CutShort};
 pub(crate) use summary::{idle_note, waivers_text};
 pub use worker::run_worker;
 
-#[doc(hidden)]
 pub use {
     interrupt::INTERRUPTED,
     merge::{BadLine, FileSummary, Merged, Run, Series, gaps},
@@ -47,7 +46,6 @@ pub use {
     summary::{coverage_notes, marks_text},
 };
 
-pub(crate) use crate::signature::{ANY_CHECK, Signature};
 pub(crate) use brief_report::{ReportStyle, brief_text, detail_lines};
 pub(crate) use commands::{cargo_run, program_command};
 pub(crate) use hang::{HangLimits, record_last_run, run_watched};
@@ -55,6 +53,7 @@ pub(crate) use interrupt::is_interrupted;
 pub(crate) use isolated::IsolatedRuns;
 pub(crate) use known::{AsideCounts, KnownRuns, SetAside, conclusion_with_known};
 pub(crate) use pool::{CampaignRules, HangPolicy, RunPlace, describe_crash, run_in};
+pub(crate) use sim_model::checks::signature::{ANY_CHECK, Signature};
 pub(crate) use sim_triage::failure_report::{divergence_report, finding_text, stuck_report};
 pub(crate) use source_text::excerpt_of;
 pub(crate) use tested::{Tested, name_version};

@@ -30,7 +30,6 @@ mod unrepeatable;
 mod view;
 mod zoo;
 
-#[doc(hidden)]
 pub use {run::RunArgs, unrepeatable::UnrepeatableSuite};
 
 use crate::campaign::{self, program_command as program};
@@ -107,7 +106,6 @@ pub fn command() -> Command {
 }
 
 /// Like [`command`], with the name of the program's file in `--version`.
-#[doc(hidden)]
 pub fn command_named_by_file() -> Command {
     // The version is that of the laboratory. Only the program knows its own.
     let file = std::env::args_os().next().unwrap_or_default();

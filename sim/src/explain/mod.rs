@@ -11,7 +11,6 @@ mod futures;
 mod report;
 pub(crate) mod shared_prefix;
 
-#[doc(hidden)]
 pub use report::explanation_text;
 
 use self::futures::Futures;

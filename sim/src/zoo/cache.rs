@@ -165,35 +165,17 @@ mod tests {
         }
     }
 
-    /// A temporary directory that is removed at the end of a test.
-    struct Folder(PathBuf);
-
-    impl Folder {
-        fn of(test: &str) -> Folder {
-            let folder =
-                std::env::temp_dir().join(format!("shardlab-zoo-{}-{test}", std::process::id()));
-            let _ = std::fs::remove_dir_all(&folder);
-            Folder(folder)
-        }
-
-        fn open(&self, build: &str) -> Cache {
-            Cache::open(&self.0, build.into()).expect("the folder can be used")
-        }
-    }
-
-    impl Drop for Folder {
-        fn drop(&mut self) {
-            let _ = std::fs::remove_dir_all(&self.0);
-        }
+    fn open(folder: &tempfile::TempDir, build: &str) -> Cache {
+        Cache::open(folder.path(), build.into()).expect("the folder can be used")
     }
 
     #[test]
     fn a_reopened_cache_has_its_results() {
-        let folder = Folder::of("again");
-        let mut cache = folder.open("one");
+        let folder = tempfile::tempdir().unwrap();
+        let mut cache = open(&folder, "one");
         cache.add_measurement(cell("a")).unwrap();
         cache.add_baseline(run(4, Some("budget-exceeded"))).unwrap();
-        let cache = folder.open("one");
+        let cache = open(&folder, "one");
         assert_eq!(
             cache.measurement(&Measurement { runs: 0, detections: Vec::new(), ..cell("a") }),
             Some(&cell("a"))
@@ -204,10 +186,10 @@ mod tests {
 
     #[test]
     fn results_with_other_limits_or_builds_do_not_count() {
-        let folder = Folder::of("otherwise");
-        folder.open("one").add_measurement(cell("a")).unwrap();
-        folder.open("one").add_baseline(run(4, None)).unwrap();
-        let cache = folder.open("one");
+        let folder = tempfile::tempdir().unwrap();
+        open(&folder, "one").add_measurement(cell("a")).unwrap();
+        open(&folder, "one").add_baseline(run(4, None)).unwrap();
+        let cache = open(&folder, "one");
         assert_eq!(
             cache.measurement(&Measurement { cap: 200, ..cell("a") }),
             None,
@@ -223,7 +205,7 @@ mod tests {
             None,
             "in the other column"
         );
-        let other = folder.open("another");
+        let other = open(&folder, "another");
         assert_eq!(
             (other.measurement(&cell("a")), other.baseline("raft", "s", 4)),
             (None, None),
@@ -233,19 +215,19 @@ mod tests {
 
     #[test]
     fn an_incomplete_line_is_ignored() {
-        let folder = Folder::of("apart");
-        folder.open("one").add_measurement(cell("a")).unwrap();
-        let path = folder.0.join("cells.jsonl");
+        let folder = tempfile::tempdir().unwrap();
+        open(&folder, "one").add_measurement(cell("a")).unwrap();
+        let path = folder.path().join("cells.jsonl");
         let whole = std::fs::read_to_string(&path).unwrap();
         let half = serde_json::to_string(&cell("b")).unwrap();
         std::fs::write(&path, format!("{whole}{}", &half[..half.len() / 2])).unwrap();
-        let mut cache = folder.open("one");
+        let mut cache = open(&folder, "one");
         assert_eq!(
             (cache.measurement(&cell("a")), cache.measurement(&cell("b"))),
             (Some(&cell("a")), None)
         );
         cache.add_measurement(cell("b")).unwrap();
-        let cache = folder.open("one");
+        let cache = open(&folder, "one");
         assert_eq!(
             (cache.measurement(&cell("a")), cache.measurement(&cell("b"))),
             (Some(&cell("a")), Some(&cell("b")))

@@ -15,7 +15,6 @@ pub use cache::{Cache, build_id};
 pub use column::{Method, RunLimits};
 pub use measure::{Baseline, Detection, Measurement, measure};
 
-#[doc(hidden)]
 pub use {
     distance::{JumpDistance, jump_distance},
     page::{Row, catalogue_row, page, table},

@@ -46,14 +46,12 @@ impl RunCommands {
     }
 
     /// The command that prints the report of a finding again. One run cannot show a divergence.
-    #[doc(hidden)]
     pub fn for_report(&self, job: &Job, found: &Finding) -> String {
         let Finding::Diverged(_) = found else { return self.of("replay") };
         self.campaign_of_one(job) + " --check-determinism"
     }
 
     /// The command `run` for only this job.
-    #[doc(hidden)]
     pub fn campaign_of_one(&self, job: &Job) -> String {
         let run = RunCommands::new(&self.program, &job.scenario);
         let run = run.with_options(None, job.bug.as_deref(), &job.disabled_checks).of("run");

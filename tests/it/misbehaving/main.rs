@@ -223,7 +223,8 @@ fn hung_and_died_runs_are_inconclusive() {
         code == Some(3) && says.starts_with("HUNG  misbehaving initial-election, seed 0\n"),
         "{code:?}: {says}"
     );
-    let file = std::env::temp_dir().join(format!("misbehaving-{}.json", std::process::id()));
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("results.json");
     let path = file.to_str().expect("the path is text");
     let (code, says) = run_command(&[
         "run",
@@ -242,7 +243,6 @@ fn hung_and_died_runs_are_inconclusive() {
     );
     assert!(says.contains("Last output on standard error:\n      cannot continue\n"), "{says}");
     let lines = std::fs::read_to_string(&file).expect("the lines are written");
-    std::fs::remove_file(&file).expect("it can be removed");
     assert!(
         lines.lines().any(|line| line.starts_with(r#"{"found":"died","suite":"misbehaving""#)),
         "{lines}"
@@ -356,7 +356,7 @@ fn an_interrupted_campaign_reports_its_results() {
 
 /// The server never makes progress, so each run in the zoo also fails without the bug.
 fn a_failure_that_also_occurs_without_the_bug_is_not_a_detection() {
-    let folder = std::env::temp_dir().join(format!("misbehaving-zoo-{}", std::process::id()));
+    let folder = tempfile::tempdir().unwrap();
     let suite = sim::scenario::raft::suite(Arc::new(Misbehaving));
     let bug = suite
         .system
@@ -373,7 +373,7 @@ fn a_failure_that_also_occurs_without_the_bug_is_not_a_detection() {
         json: None,
         quiet: true,
     };
-    let mut cache = Cache::open(&folder, "this".into()).expect("the folder can be used");
+    let mut cache = Cache::open(folder.path(), "this".into()).expect("the folder can be used");
     for (column, runs) in [(Method::Course, 7), (Method::Hunt, 9)] {
         let cell = measure(&suite, &bug, column, &limits, &options, &mut cache)
             .expect("workers can be started");
@@ -385,7 +385,6 @@ fn a_failure_that_also_occurs_without_the_bug_is_not_a_detection() {
             .expect("it is in the cache");
         assert_eq!(again, cell);
     }
-    std::fs::remove_dir_all(&folder).expect("it can be removed");
 }
 
 /// A new build during a campaign removes the executable.

@@ -107,7 +107,6 @@ fn lessons_of(part: &str, found: &Violation) -> Vec<&'static Lesson> {
 }
 
 /// If a violation is about a key, adds its shard, so that the key events can follow the shard.
-#[doc(hidden)]
 pub fn name_shard(found: &mut Violation, shard_of: fn(&str) -> usize) {
     let (first, rest) =
         found.detail.split_at(found.detail.find('\n').unwrap_or(found.detail.len()));

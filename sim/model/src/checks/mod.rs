@@ -2,7 +2,6 @@
 
 mod fact_kind;
 mod names;
-#[doc(hidden)]
 pub mod signature;
 
 pub use fact_kind::FactKind;
@@ -129,7 +128,6 @@ impl Violation {
     }
 
     /// Replaces the lesson of the check with that of one cause, if the cause is known.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_lesson(self, lesson: Option<&str>) -> Violation {
         Violation { lesson: lesson.map_or(self.lesson, String::from), ..self }

@@ -11,6 +11,7 @@ const WITH: &str = " (with setting ";
 /// Failures of one suite with equal signatures probably have the same cause.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Signature {
+    /// The name of the check, or [`ANY_CHECK`].
     pub check: String,
     pattern: String,
     /// The line of a panic. It separates the panics of one file, but changes between versions.
@@ -20,6 +21,7 @@ pub struct Signature {
 }
 
 impl Signature {
+    /// The signature of a failure.
     pub fn of(violation: &Violation) -> Signature {
         let Violation { check, detail, facts, .. } = violation;
         let line = facts.place.as_deref().and_then(|place| position(place).first().copied());
@@ -70,10 +72,12 @@ impl Signature {
             && (self.line.is_none() || self.line == failure.line)
     }
 
+    /// The line of the panic, if the signature has one.
     pub fn line(&self) -> Option<u32> {
         self.line
     }
 
+    /// The same signature for any line, which also fits other versions of the code.
     pub fn without_line(&self) -> Signature {
         Signature { line: None, ..self.clone() }
     }

@@ -18,7 +18,7 @@ const CLIENT_PAUSE: SimDuration = SimDuration::millis(60);
 pub struct PlanBuilder {
     /// Name of the scenario.
     name: &'static str,
-    #[doc(hidden)]
+    /// The seed of the plan.
     pub seed: u64,
     /// Random number generator of this scenario and seed.
     pub rng: Rng,
@@ -32,20 +32,17 @@ pub struct PlanBuilder {
     knows_requests: bool,
     settings: Vec<&'static str>,
     /// Whether plans may contain a [`crate::PlannedCall`].
-    #[doc(hidden)]
     pub has_extended_ops: bool,
     classes: Vec<MessageClass>,
     /// The system, if it is a ring. Its scenarios need to know the homes of a key.
     pub ring: Option<Arc<dyn RingSystem>>,
-    #[doc(hidden)]
+    /// What the system supports, if it is a ring.
     pub ring_abilities: RingCapabilities,
     /// Whether the system is a key/value store on Raft, with or without shards.
-    #[doc(hidden)]
     pub is_store: bool,
-    #[doc(hidden)]
+    /// How a swarm chooses its focus.
     pub focus: FocusChoice,
     /// A focus has completed the plan, so the plan gets no other faults.
-    #[doc(hidden)]
     pub is_focused: bool,
 }
 
@@ -191,7 +188,6 @@ impl PlanBuilder {
     }
 
     /// A plan for a key/value cluster with sampled knobs.
-    #[doc(hidden)]
     pub fn kv_plan(&mut self, servers: u32) -> Plan {
         let mut plan = self.plan_with_knobs(servers);
         // The service has its own state, and decides when to take a snapshot.
@@ -208,7 +204,6 @@ impl PlanBuilder {
     }
 
     /// Draws times within the duration, separated by pauses from this range.
-    #[doc(hidden)]
     pub fn times(&mut self, duration: SimDuration, pause: DurationRange) -> Vec<SimDuration> {
         let end = duration.0.as_micros() as u64;
         let least = pause.min.0.as_micros() as u64;

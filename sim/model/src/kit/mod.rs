@@ -8,7 +8,6 @@ pub mod dsl;
 pub mod faults;
 mod lock_delays;
 mod power_failures;
-#[doc(hidden)]
 pub mod small_limits;
 mod table;
 pub mod waivers;
@@ -168,7 +167,7 @@ pub struct Scenario {
 }
 
 impl Scenario {
-    #[doc(hidden)]
+    /// A scenario that every system can run.
     pub const fn of(
         origin: Origin,
         name: &'static str,
@@ -205,7 +204,7 @@ impl Scenario {
         Scenario::of(Origin::Swarm, name, about, build)
     }
 
-    #[doc(hidden)]
+    /// A scenario for one planted bug, or for a few. It needs the message kinds of requests.
     pub const fn targeted(
         name: &'static str,
         about: &'static str,
@@ -214,7 +213,7 @@ impl Scenario {
         Scenario::of(Origin::Targeted, name, about, build).requires(&[Requirement::RequestKinds])
     }
 
-    #[doc(hidden)]
+    /// A scenario that bounds the messages, the latency or the disk space of one mechanism.
     pub const fn efficiency(
         name: &'static str,
         about: &'static str,
@@ -223,7 +222,7 @@ impl Scenario {
         Scenario::of(Origin::Efficiency, name, about, build).requires(&[Requirement::Efficiency])
     }
 
-    #[doc(hidden)]
+    /// Replaces the capabilities that a system needs to run the scenario.
     pub const fn requires(self, requirements: &'static [Requirement]) -> Scenario {
         Scenario { requirements, ..self }
     }

@@ -15,7 +15,6 @@ pub enum Expectation {
 /// The reason why standard Raft cannot meet an expectation with these knobs, if there is one.
 ///
 /// Reports print the reason, and the number of runs to which it applied.
-#[doc(hidden)]
 pub fn waiver(expectation: Expectation, knobs: &Knobs) -> Option<&'static str> {
     match expectation {
         // A server that does not receive heartbeats keeps campaigning. Unless both pre-vote and

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 /// One call of a client.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-#[doc(hidden)]
+#[expect(missing_docs, reason = "the field names are self-explanatory")]
 pub enum PlannedCall {
     /// One command of Redis, or several between `MULTI` and `EXEC`.
     Redis(Vec<PlannedCommand>),
@@ -22,7 +22,7 @@ pub enum PlannedCall {
 /// A command of Redis. `equal` chooses `IFEQ` or `IFNE`, with the value that the client last saw.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase", deny_unknown_fields)]
-#[doc(hidden)]
+#[expect(missing_docs, reason = "Redis documents its commands")]
 pub enum PlannedCommand {
     Set { key: String, value: String, equal: bool },
     Delex { key: String, equal: bool },
@@ -38,7 +38,7 @@ pub enum PlannedCommand {
 /// The condition of `PEXPIRE`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-#[doc(hidden)]
+#[expect(missing_docs, reason = "Redis documents its options")]
 pub enum ExpireOption {
     Nx,
     Xx,

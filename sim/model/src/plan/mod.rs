@@ -25,11 +25,8 @@ pub(crate) mod trigger;
 mod txn;
 
 pub use check::PlanError;
-#[doc(hidden)]
 pub use check::check_printable;
-#[doc(hidden)]
 pub use dsl::SETTLE;
-#[doc(hidden)]
 pub use extended::{ExpireOption, PlannedCommand};
 pub use knobs::{Engines, Knobs, ReadMode};
 pub use kv::KvOp;
@@ -343,7 +340,6 @@ impl Plan {
     }
 
     /// Adds a timed fault: an operation of client 1, which administers the shard controller.
-    #[doc(hidden)]
     pub fn invoke_at(&mut self, at: SimDuration, op: KvOp) {
         self.faults.push(Fault { at, action: Action::Invoke { client: 1, op } });
     }

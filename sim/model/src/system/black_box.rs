@@ -85,7 +85,6 @@ pub trait BlackBox: Send + Sync + 'static {
     }
 
     /// See [`SystemUnderTest::program`](super::SystemUnderTest::program).
-    #[doc(hidden)]
     fn program(&self) -> Option<&dyn UserProgram> {
         None
     }
@@ -174,44 +173,37 @@ pub trait Referee: Send + Sync {
     fn ended(&self, client: u32, result: String);
 
     /// Follows the instrumented code of the boot that runs on `env`.
-    #[doc(hidden)]
     fn observer_of_code(&self, _env: &Env) -> Option<Arc<dyn super::code::CodeObserver>> {
         None
     }
 
     /// Shows all further events of the run to a checker that shares state with the system.
-    #[doc(hidden)]
     fn add_checker(&self, _checker: Box<dyn RunChecker>) {}
 
     /// Whether the run delays threads at locks. The plan does not show this fault.
-    #[doc(hidden)]
     fn delays_threads(&self) -> bool {
         false
     }
 
     /// Whether a fault of its disk justifies it if the program on this server gives up.
-    #[doc(hidden)]
     fn has_disk_excuse(&self, _server: NodeId) -> bool {
         false
     }
 
     /// Reports that the program on `env` has exited or panicked, and returns whether a fault of its
     /// disk justifies that. If so, the boot ends, and the runner decides when to start another.
-    #[doc(hidden)]
     fn excuses_exit(&self, _env: &Env, _why: &str) -> bool {
         false
     }
 
     /// A server that stays down because its disk is corrupted or lost. No client can then count on
     /// being served.
-    #[doc(hidden)]
     fn server_out_of_service(&self) -> Option<NodeId> {
         None
     }
 
     /// The number of a server's boot, if the server is up. No protocol may know this. It serves to
     /// imitate a network that reports crashes.
-    #[doc(hidden)]
     fn boot_of(&self, _server: NodeId) -> Option<u32> {
         None
     }
@@ -219,7 +211,6 @@ pub trait Referee: Send + Sync {
 
 impl ServiceObserver {
     /// The observer of the instrumented code that runs on `env`, in a black box.
-    #[doc(hidden)]
     pub fn of_code(referee: &Arc<dyn Referee>, env: &Env) -> ServiceObserver {
         let code = referee.observer_of_code(env);
         let referee = referee.clone();

@@ -37,7 +37,6 @@ pub trait KvSystem: Send + Sync {
     }
 
     /// Like `decode_command`, for any operations, and for a command from [`KvClerk::call_batch`].
-    #[doc(hidden)]
     fn decode_calls(&self, group: u32, command: &[u8]) -> Vec<LoggedCall> {
         Vec::from_iter(self.decode_command(group, command).map(LoggedCall::from))
     }
@@ -67,13 +66,11 @@ pub trait KvSystem: Send + Sync {
     }
 
     /// Whether transactions may contain extended operations, such as that of `SETRANGE`.
-    #[doc(hidden)]
     fn has_extended_ops(&self) -> bool {
         false
     }
 
     /// The procedures of an operator, if the store has them.
-    #[doc(hidden)]
     fn operated(&self) -> Option<&dyn super::operated_cluster::OperatedCluster> {
         None
     }
@@ -198,7 +195,6 @@ pub trait KvClerk: Send {
     /// Executes the first transactions of a batch in order, at least one, and returns their
     /// replies. Unless all transactions only read, they share one log entry. The default passes a
     /// single transaction to [`KvClerk::call`].
-    #[doc(hidden)]
     fn call_batch(
         &mut self,
         batch: Vec<Transaction>,
@@ -256,7 +252,6 @@ pub enum CallError {
 }
 
 /// Whether a call is a transaction on the keys of several shards.
-#[doc(hidden)]
 pub fn spans_shards(call: &Call, shard_of: impl Fn(&Key) -> Option<u32>) -> bool {
     KvCall::from(call.clone()).spans_shards(shard_of)
 }

@@ -84,7 +84,6 @@ pub trait SystemUnderTest: Send + Sync + 'static {
     }
 
     /// [`follow`](Self::follow) for servers 1 to `servers` of a run, whose trackers may share work.
-    #[doc(hidden)]
     fn follow_all(self: Arc<Self>, servers: u32) -> Vec<Box<dyn DiskTracker>> {
         (1..=servers).map(|n| self.clone().follow(NodeId(n))).collect()
     }
@@ -154,7 +153,6 @@ pub trait SystemUnderTest: Send + Sync + 'static {
     }
 
     /// The user's program, if the laboratory builds it.
-    #[doc(hidden)]
     fn program(&self) -> Option<&dyn user_program::UserProgram> {
         None
     }
@@ -183,7 +181,6 @@ pub trait SystemUnderTest: Send + Sync + 'static {
 
     /// Why a violation in this scenario is only a warning: a clause that follows "but". Campaigns
     /// then set the run aside.
-    #[doc(hidden)]
     fn excuse(
         &self,
         _scenario: &str,

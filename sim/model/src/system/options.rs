@@ -45,9 +45,8 @@ pub struct SystemOptions {
     /// faster. Leave it off if the system uses `rand::thread_rng`, because that generator takes a
     /// new seed after `fork(2)`.
     pub survives_fork: bool,
-    /// If set, generated plans use this file system, and each of them draws how much unsynced data
-    /// survives a power failure. Saved plans are not affected.
-    #[doc(hidden)]
+    /// The file system of the nodes' disks, for programs that use paths. Each plan then draws how
+    /// much unsynced data survives a power failure. `None` gives one flat directory.
     pub file_system: Option<FileSystem>,
 }
 
@@ -70,7 +69,6 @@ impl Default for SystemOptions {
 
 impl SystemOptions {
     /// The checks that a run skips and reports as not checked.
-    #[doc(hidden)]
     pub fn inapplicable_checks(&self) -> Vec<&'static str> {
         if self.reads_disks { Vec::new() } else { NEED_DISKS.to_vec() }
     }

@@ -49,13 +49,11 @@ pub trait RaftPeer: Send + Sync {
     }
 
     /// For how long `start` may block while the server runs. By default it returns at once.
-    #[doc(hidden)]
     fn start_may_block_for(&self) -> std::time::Duration {
         std::time::Duration::ZERO
     }
 
     /// The queues that are empty when the server has no work, with their lengths.
-    #[doc(hidden)]
     fn queue_lengths(&self) -> Vec<(&'static str, usize)> {
         Vec::new()
     }
@@ -110,7 +108,7 @@ pub struct ServiceObserver {
 }
 
 impl ServiceObserver {
-    #[doc(hidden)]
+    /// An observer that passes each event to this function.
     pub fn new(observe: impl Fn(ServiceEvent<'_>) + Send + Sync + 'static) -> ServiceObserver {
         let violate = |check: &'static CheckInfo, detail: String| panic!("{}: {detail}", check.id);
         ServiceObserver {
@@ -121,18 +119,17 @@ impl ServiceObserver {
         }
     }
 
-    #[doc(hidden)]
+    /// Also follows the instrumented code of the server.
     pub fn with_code(self, code: Arc<dyn CodeObserver>) -> ServiceObserver {
         ServiceObserver { code: Some(code), ..self }
     }
 
     /// `None` if the observer belongs to no run.
-    #[doc(hidden)]
     pub fn code(&self) -> Option<&dyn CodeObserver> {
         self.code.as_deref()
     }
 
-    #[doc(hidden)]
+    /// Also passes on the members that the server uses.
     pub fn on_members(self, uses: impl Fn(Members) + Send + Sync + 'static) -> ServiceObserver {
         ServiceObserver { uses: Arc::new(uses), ..self }
     }
@@ -143,7 +140,7 @@ impl ServiceObserver {
         (self.uses)(members);
     }
 
-    #[doc(hidden)]
+    /// Also passes on the violations that the server reports itself.
     pub fn on_violation(
         self,
         violate: impl Fn(&'static CheckInfo, String) + Send + Sync + 'static,

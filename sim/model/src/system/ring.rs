@@ -65,7 +65,6 @@ pub trait RingSystem: Send + Sync + 'static {
     }
 
     /// For the ring of shardlab: its procedures, and what its messages acknowledge.
-    #[doc(hidden)]
     fn operated(&self) -> Option<&dyn OperatedRing> {
         None
     }

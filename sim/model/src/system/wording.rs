@@ -24,13 +24,11 @@ pub trait Wording {
 
     /// The lessons for a rewritten violation, one for each usual cause, the likeliest first. A
     /// report shows the first that fits its run.
-    #[doc(hidden)]
     fn lessons(&self, _violation: &Violation) -> Vec<String> {
         Vec::new()
     }
 
     /// Whether a check can apply to any program of this kind. Only then is its lack worth a note.
-    #[doc(hidden)]
     fn can_have(&self, _check: &str) -> bool {
         true
     }

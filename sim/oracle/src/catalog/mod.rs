@@ -55,7 +55,6 @@ pub fn runner_check(id: &str) -> &'static CheckInfo {
 ///
 /// # Panics
 /// If the runner has no check with this name.
-#[doc(hidden)]
 pub fn runner_violation(check: &str, detail: String, stamp: EventTime) -> Violation {
     Violation::of(runner_check(check), detail, stamp)
 }

@@ -131,12 +131,10 @@ pub struct GhostState {
 pub(crate) const HANDLED_WITHIN: Duration = Duration::from_millis(10);
 
 /// The digest of a service that has applied no entry.
-#[doc(hidden)]
 pub const INITIAL_STATE_DIGEST: u64 = 0;
 
 /// The state machine of the runner's service: its whole state is a digest of the log without
 /// no-ops. `hash` is the hash of the next entry's content ([`hash_of_payload`]).
-#[doc(hidden)]
 pub fn extend_state_digest(digest: u64, hash: u64) -> u64 {
     if hash == hash_of_payload(&labrpc::EntryPayload::Noop) {
         digest

@@ -26,7 +26,6 @@ pub trait Invariant: Send {
 
     /// The lesson for a fact that has just violated the check, if the evidence shows one of several
     /// causes. `known` is as the check has seen it. `None`: the lesson of the check.
-    #[doc(hidden)]
     fn lesson(&self, _known: &GhostState, _fact: &Fact<'_>) -> Option<&'static str> {
         None
     }

@@ -32,7 +32,6 @@ pub struct LogView {
 }
 
 /// The hash of an entry's content.
-#[doc(hidden)]
 pub fn hash_of_payload(content: &EntryPayload) -> u64 {
     match content {
         EntryPayload::Noop => 1,
@@ -47,7 +46,6 @@ fn hash_of_members(members: &Members) -> u64 {
 }
 
 /// The hash that identifies a command.
-#[doc(hidden)]
 pub fn hash_of_command(command: &[u8]) -> u64 {
     xxhash_rust::xxh3::xxh3_64(command)
 }

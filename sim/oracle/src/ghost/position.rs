@@ -7,7 +7,6 @@ use sim_model::system::kv::LogPosition;
 
 /// The position of a group among all groups.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[doc(hidden)]
 pub struct GroupIndex(pub(crate) usize);
 
 impl GroupIndex {
@@ -36,7 +35,6 @@ impl GroupIndex {
 }
 
 /// An event of the simulator as an event of a history.
-#[doc(hidden)]
 pub fn event_at(stamp: EventTime) -> At {
     At { nth: stamp.nth, nanos: stamp.at.nanos() }
 }

@@ -13,7 +13,6 @@ use std::collections::{BTreeMap, BTreeSet};
 /// What clients had seen of each store when a procedure began.
 pub struct ProcedureStart(BTreeMap<StoreId, StorePoint>);
 
-#[doc(hidden)]
 impl Oracles {
     /// The shards that some group serves now.
     pub fn served_shards(&self) -> BTreeSet<u32> {

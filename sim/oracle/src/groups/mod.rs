@@ -78,7 +78,6 @@ impl Traffic {
 }
 
 /// The oracles of all groups, and the checks that cover all groups together.
-#[doc(hidden)]
 pub struct Oracles {
     groups: Vec<Oracle>,
     traffic: Traffic,
@@ -310,7 +309,6 @@ impl Oracles {
     }
 
     /// Records that this operation is the `nth` of a batch with a log entry, from 0.
-    #[doc(hidden)]
     pub fn operation_batched(&mut self, client: u32, nth: usize) {
         if let Some(replies) = &mut self.replies {
             replies.batched.insert(client, nth);
@@ -406,7 +404,6 @@ impl Oracles {
     }
 
     /// The marks that any group has reached since the last call.
-    #[doc(hidden)]
     #[inline(always)]
     pub fn take_new_marks(&mut self) -> MarkSet {
         if !std::mem::take(&mut self.has_new_marks) {

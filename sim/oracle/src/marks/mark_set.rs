@@ -4,7 +4,6 @@ use super::{Mark, OF_EVENTS};
 
 /// A set of marks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-#[doc(hidden)]
 pub struct MarkSet(u128);
 
 const _: () = assert!(OF_EVENTS.len() <= u128::BITS as usize);
@@ -14,17 +13,17 @@ impl MarkSet {
         self.0 |= 1 << mark as u32;
     }
 
-    #[doc(hidden)]
+    /// The union of two sets.
     pub fn or(self, other: MarkSet) -> MarkSet {
         MarkSet(self.0 | other.0)
     }
 
-    #[doc(hidden)]
+    /// Whether the set has no mark.
     pub fn is_empty(self) -> bool {
         self.0 == 0
     }
 
-    #[doc(hidden)]
+    /// The labels of its marks.
     pub fn labels(self) -> impl Iterator<Item = &'static str> {
         (0..OF_EVENTS.len()).filter(move |mark| self.0 >> mark & 1 == 1).map(|mark| OF_EVENTS[mark])
     }

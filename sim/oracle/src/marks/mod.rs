@@ -151,7 +151,6 @@ const SOON_AFTER: Duration = Duration::from_millis(100);
 
 /// Counts the marks of one group.
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct MarkCounts {
     counts: [u32; MARKS.len()],
     /// The marks that were reached since a recording last took them.

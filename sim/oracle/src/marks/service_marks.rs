@@ -21,11 +21,9 @@ struct Moving {
 
 /// Counts the marks of services, over all groups.
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct ServiceMarks {
     counts: [u32; MARKS.len()],
     /// The marks that were reached since a recording last took them.
-    #[doc(hidden)]
     pub new: MarkSet,
     /// Frozen copies that groups still keep, by shard, group and configuration.
     copies: BTreeSet<(u32, u64, u64)>,

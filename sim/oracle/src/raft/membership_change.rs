@@ -99,7 +99,6 @@ impl Invariant for MembershipChange {
 }
 
 /// Compares the configuration that a server says it uses with the one that its log demands.
-#[doc(hidden)]
 pub fn check_members_in_use(known: &GhostState, node: NodeId, members: &Members) -> CheckResult {
     let used = Configuration::of(members);
     let due = known.configuration_of(node);

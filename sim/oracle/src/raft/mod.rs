@@ -135,7 +135,6 @@ const fn watches(check: &CheckInfo, kind: usize, after: bool) -> bool {
 }
 
 /// The ghost state of one group, and the invariants that check it.
-#[doc(hidden)]
 pub struct Oracle {
     /// The state of the group, as facts have shown it.
     pub known: GhostState,
@@ -224,7 +223,6 @@ impl Oracle {
 }
 
 /// A violation of `recovery`: a server could not read its disk after a power failure.
-#[doc(hidden)]
 pub fn recovery_violation(detail: String, stamp: EventTime) -> Violation {
     Violation::of(&recovery::INFO, detail, stamp)
 }

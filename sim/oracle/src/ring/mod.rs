@@ -115,11 +115,10 @@ pub struct RingOracle {
     /// How many times the run has reached each coverage mark.
     pub marks: Vec<u32>,
     /// The marks that were reached since a recording last took them.
-    #[doc(hidden)]
     pub new_marks: MarkSet,
 }
 
-#[doc(hidden)]
+/// Whether the last writer wins for this key.
 pub fn is_lww(key: &[u8]) -> bool {
     key.starts_with(LWW_PREFIX.as_bytes())
 }

@@ -48,7 +48,6 @@ const MAX_NEEDLESS_TICKS: u32 = 1;
 
 /// A key that has a time to live.
 #[derive(Clone, Debug)]
-#[doc(hidden)]
 pub struct ExpiringKey {
     /// The group that owns its store.
     pub group: u32,

@@ -47,7 +47,6 @@ pub const TRANSITION_SWARMS: &[Scenario] = &[Scenario::swarm(
 .requires(&[Requirement::MembershipChanges, Requirement::Snapshots, Requirement::RequestKinds])];
 
 /// Scenarios for implementations of Raft with snapshots, in which a few servers fall behind.
-#[doc(hidden)]
 pub const MINORITY_SWARMS: &[Scenario] = &[
     Scenario::swarm(
         "straggler-swarm",

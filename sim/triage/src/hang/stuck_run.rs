@@ -18,13 +18,10 @@ pub struct StuckRun {
     /// The events. The last one stands for the code that did not return, and has the violation
     /// `hung` or `died`.
     pub timeline: Timeline,
-    #[doc(hidden)]
     pub cause: HangCause,
     /// The limit that applies to the cause.
-    #[doc(hidden)]
     pub limit: Duration,
     pub(super) is_clean: bool,
-    #[doc(hidden)]
     pub heading: String,
 }
 
@@ -87,7 +84,6 @@ impl StuckRun {
         self.cause == HangCause::LongRun
     }
 
-    #[doc(hidden)]
     pub fn text(&self, screen: Option<Screen>) -> String {
         let Some(FailedCheck { detail, lesson, .. }) = &self.timeline.violation else {
             return String::new();
@@ -100,7 +96,6 @@ impl StuckRun {
         format!("  {detail}\n{advice}{}", events.unwrap_or_default())
     }
 
-    #[doc(hidden)]
     pub fn commands_text(commands: &RunCommands) -> String {
         let [replay, view] = ["replay", "view"].map(|command| commands.of(command));
         format!(
@@ -109,7 +104,6 @@ impl StuckRun {
     }
 
     /// Whether the stopped thread keeps so much memory, or such a lock, that the process must end.
-    #[doc(hidden)]
     pub fn has_spoiled_process(&self) -> bool {
         !self.is_clean || self.cause == HangCause::Allocation
     }

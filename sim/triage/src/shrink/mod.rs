@@ -21,7 +21,6 @@ use sim_model::plan::{Plan, Step};
 use std::fmt;
 
 /// The size of a plan.
-#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Size {
     /// Faults at fixed times.

@@ -117,7 +117,6 @@ impl Runner {
     }
 
     /// Like [`Runner::new`], with another way to execute runs.
-    #[doc(hidden)]
     pub fn with(
         system: &System,
         executor: Executor,
@@ -170,7 +169,6 @@ impl Runner {
     }
 
     /// Whether [`MOST_HUNG`] runs have hung or crashed, which ends the search.
-    #[doc(hidden)]
     pub fn has_lost_many_runs(&self) -> bool {
         self.hung.load(Ordering::Relaxed) >= MOST_HUNG
     }

@@ -16,8 +16,8 @@ macro_rules! kinds {
             )+
         }
 
-        #[doc(hidden)]
         impl FaultKind {
+            /// All kinds of faults.
             pub const ALL: &[FaultKind] = &[$(FaultKind::$kind),+];
 
             /// Its name in configuration files, and that of the scenario with only this kind.
@@ -56,7 +56,6 @@ kinds! {
     LostDisks = "lost-disks", "Restart one server with an empty disk.";
 }
 
-#[doc(hidden)]
 impl FaultKind {
     /// What a program is assumed to survive unless it says otherwise. The other kinds take
     /// redundant copies or service discovery, so most correct programs would fail.

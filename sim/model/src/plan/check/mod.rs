@@ -56,7 +56,6 @@ const MAX_SERVERS: u32 = 64;
 const MAX_NODES: u32 = NodeSet::CAPACITY - 1;
 
 /// Rejects text that would break the lines of a report or control the terminal.
-#[doc(hidden)]
 pub fn check_printable(text: &str) -> Result<(), String> {
     if text.contains(char::is_control) {
         return Err(format!("{text:?} contains a control character, such as a line break"));
