@@ -40,7 +40,9 @@ fn a_pair_counts_only_a_fault_during_its_activity() {
 
 #[test]
 fn a_sharded_store_without_groups_does_no_real_work() {
-    let mut plan = Plan { suite: "shardkv".into(), groups: 2, ..Plan::new("custom", 1, 3) };
+    let mut plan = Plan::new("custom", 1, 3);
+    plan.suite = "shardkv".into();
+    plan.groups = 2;
     let get = Op::Kv { after: SimDuration::ZERO, op: KvOp::Get { key: "k".into() } };
     let client = |ops| Client { talks_to: Selector::All, from: SimDuration::ZERO, ops };
     plan.clients = vec![client(Vec::new()), client(vec![get; 10])];

@@ -21,7 +21,7 @@ const GROUPS: u32 = 3;
 const SERVERS: u32 = 3;
 
 fn plan(name: &str, seed: u64) -> Plan {
-    Plan { groups: GROUPS, ..Plan::new(name, seed, SERVERS) }
+    Plan::new(name, seed, SERVERS).with(|it| it.groups = GROUPS)
 }
 
 fn run(plan: &Plan, flaw: Flaw) -> RunReport {
@@ -33,7 +33,8 @@ fn run(plan: &Plan, flaw: Flaw) -> RunReport {
 /// voters.
 #[test]
 fn each_group_gets_its_own_voters() {
-    let mut plan = Plan { voters: Some(2), ..plan("voters-of-groups", 1) };
+    let mut plan = plan("voters-of-groups", 1);
+    plan.voters = Some(2);
     plan.knobs.pre_vote = true;
     plan.wait_leader(all_servers());
     let voters = Selector::Group(1).or(Selector::s(5)).or(Selector::s(6));
@@ -274,8 +275,9 @@ fn the_core_may_omit_a_crashed_group() {
     // Three servers drawn from all groups may be a minority of some group. Then the run cannot
     // expect progress there, and reports this.
     plan.final_phase.core = Some(all_servers().any(3));
-    let unmet: Vec<String> =
-        (0..5).flat_map(|seed| run(&Plan { seed, ..plan.clone() }, Flaw::None).unreached).collect();
+    let unmet: Vec<String> = (0..5)
+        .flat_map(|seed| run(&plan.clone().with(|it| it.seed = seed), Flaw::None).unreached)
+        .collect();
     let is_reported =
         |what: &String| what.starts_with("recover: ") && what.ends_with("are no majority");
     assert!(!unmet.is_empty() && unmet.iter().all(is_reported), "{unmet:?}");
@@ -367,8 +369,9 @@ fn a_group_that_floods_the_others_is_detected() {
 
 /// A plan with clients of a key/value service in two groups. Each group has its own keys.
 fn kv_plan(seed: u64) -> Plan {
-    let mut plan =
-        Plan { suite: "kvraft".into(), groups: 2, ..Plan::new("kv-in-groups", seed, SERVERS) };
+    let mut plan = Plan::new("kv-in-groups", seed, SERVERS);
+    plan.suite = "kvraft".into();
+    plan.groups = 2;
     let mut rng = Plan::rng(&plan.scenario, seed);
     for number in 0..4 {
         let group = number % 2 + 1;
@@ -417,10 +420,8 @@ fn a_wrong_reply_in_one_group_is_detected() {
         return;
     }
     let wrong_reply = |seed, disabled: &[&str]| {
-        let plan = Plan {
-            disabled_checks: disabled.iter().copied().map(String::from).collect(),
-            ..kv_plan(seed)
-        };
+        let mut plan = kv_plan(seed);
+        plan.disabled_checks = disabled.iter().copied().map(String::from).collect();
         let report = execute_plan(
             &Groups::of(SimAdapter(ShardlabKv), Flaw::Bug(2, "no-dedup")),
             &plan,

@@ -11,7 +11,8 @@ use std::ops::RangeInclusive;
 
 /// Three servers that know each other, so each is a home of each key. The client contacts S1.
 fn ring() -> Plan {
-    let mut plan = Plan { suite: "ring".into(), ..Plan::new("custom", 1, 3) };
+    let mut plan = Plan::new("custom", 1, 3);
+    plan.suite = "ring".into();
     plan.clients.push(idle_client(s(1)));
     plan.sleep(SimDuration::secs(2));
     plan
@@ -68,7 +69,8 @@ fn a_node_compares_its_keys_only_with_members_that_seem_alive() {
 /// S1 hands off its last key while the others copy theirs for the move of S2.
 #[test]
 fn a_move_copies_nothing_again_when_an_earlier_mover_has_left() {
-    let mut plan = Plan { servers: 5, ..ring() };
+    let mut plan = ring();
+    plan.servers = 5;
     plan.knobs.ring.round_bytes = 200;
     for nth in 0..30 {
         plan.invoke(1, KvOp::Put { key: format!("k{nth}"), value: "v".into() });

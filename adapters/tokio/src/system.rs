@@ -98,7 +98,9 @@ impl<C: Clone + Send + 'static> BlackBox for TokioSystem<C> {
                 workload.clients = clients;
             }
         }
-        *plan = Plan { bug: plan.bug.take(), ..plans::draw(&workload, &plan.scenario, plan.seed) };
+        let bug = plan.bug.take();
+        *plan = plans::draw(&workload, &plan.scenario, plan.seed);
+        plan.bug = bug;
         plan.sampled.push(format!("rate: {} operations per second", workload.rate));
     }
 

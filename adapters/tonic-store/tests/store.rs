@@ -31,7 +31,7 @@ fn a_blind_retry_is_found_shrunk_and_shown() {
 
     let failure = std::panic::catch_unwind(|| service().replay(&read("shrunk.json"))).unwrap_err();
     assert!(failure.downcast_ref::<String>().unwrap().contains("linearizability"));
-    service().replay(&Plan { bug: None, ..shrunk }.to_json());
+    service().replay(&shrunk.with(|it| it.bug = None).to_json());
 }
 
 /// `SHARDLAB_SEEDS=100` compares more.

@@ -113,7 +113,8 @@ fn a_minimal_liveness_counterexample_passes_without_the_bug() {
     assert_eq!(runner.guard(), FairnessGuard::ControlRun);
     let least = shrink(&plan, &mut runner);
     assert!(Size::of(&least).entries() < Size::of(&plan).entries() / 2, "{}", Size::of(&least));
-    let sound = Plan { bug: None, ..least };
+    let mut sound = least;
+    sound.bug = None;
     let report = run_with_timeout(&suite.system, &sound, Record::Nothing, PATIENCE)
         .expect("the run completes");
     assert_eq!(report.violation(), None);

@@ -50,7 +50,8 @@ fn zone(number: u32) -> Selector {
 }
 
 fn empty_plan(suite: &Suite, seed: u64, servers: u32) -> Plan {
-    let mut plan = Plan { suite: suite.name.into(), ..Plan::new("compare", seed, servers) };
+    let mut plan = Plan::new("compare", seed, servers);
+    plan.suite = suite.name.into();
     plan.knobs.operation_timeout = COMPARISON_TIMEOUT;
     plan
 }

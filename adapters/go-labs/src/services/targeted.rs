@@ -82,7 +82,8 @@ const CONTROLLERS: &[Scenario] = &[Scenario::extended(
 )];
 
 fn cluster(builder: &mut PlanBuilder, keys: KeyGroup, clients: usize) -> Plan {
-    let mut plan = Plan { groups: keys.group.unwrap_or(1), ..black_box_plan(builder, 3) };
+    let mut plan = black_box_plan(builder, 3);
+    plan.groups = keys.group.unwrap_or(1);
     (plan.clients, plan.final_phase.within) = (vec![idle_client(All); clients], TEST_LIMIT);
     plan.knobs.snapshot_bytes = None;
     plan
@@ -158,7 +159,9 @@ fn late_install(builder: &mut PlanBuilder) -> Plan {
         json!(ShardOp::ReadShards { except: vec![] }),
     ];
     let clients = vec![client_with(ops)];
-    let mut plan = Plan { groups: 3, clients, ..cluster(builder, KEY_GROUP, 0) };
+    let mut plan = cluster(builder, KEY_GROUP, 0);
+    plan.groups = 3;
+    plan.clients = clients;
     plan.await_clients();
     plan
 }

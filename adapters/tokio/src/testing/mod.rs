@@ -166,7 +166,8 @@ impl ServiceTest {
             }
             if failure.is_some() {
                 if bug.is_some() {
-                    let control = runs.run(&Plan { bug: None, ..plan.clone() }, Detail::Summary)?;
+                    let control =
+                        runs.run(&plan.clone().with(|it| it.bug = None), Detail::Summary)?;
                     if let Some(it) = control.summary.violation {
                         return Err(format!("{name} also fails without the bug: {}", it.detail));
                     }

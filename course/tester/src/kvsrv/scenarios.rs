@@ -91,7 +91,7 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario::extended(
         "2-lock-late-messages",
         "The reply to a put of a lock is lost or late, while other clients take their turns.",
-        |builder| Plan { net: tardy_network(), ..contend(builder, 3, 4) },
+        |builder| contend(builder, 3, 4).with(|it| it.net = tardy_network()),
     ),
     Scenario::swarm(
         "2-swarm",
@@ -101,13 +101,14 @@ pub const SCENARIOS: &[Scenario] = &[
 ];
 
 fn plan_of(builder: &mut PlanBuilder, clients: Vec<Client>) -> Plan {
-    let mut plan = Plan { clients, ..black_box_plan(builder, 1) };
+    let mut plan = black_box_plan(builder, 1);
+    plan.clients = clients;
     plan.await_clients();
     plan
 }
 
 fn lossy(plan: Plan) -> Plan {
-    Plan { net: unreliable_network(), ..plan }
+    plan.with(|it| it.net = unreliable_network())
 }
 
 fn reliable_put(builder: &mut PlanBuilder) -> Plan {
@@ -177,7 +178,7 @@ fn late_requests(builder: &mut PlanBuilder) -> Plan {
     let load = KeyLoad { clients: 2, ops: 25, keys: 3, pause: SimDuration::millis(30) };
     let mut clients = load.draw(builder);
     clients.push(client_with(vec![KeyOp::PutAt("never".into(), 1); 5]));
-    Plan { net: tardy_network(), ..plan_of(builder, clients) }
+    plan_of(builder, clients).with(|it| it.net = tardy_network())
 }
 
 /// Loses all requests or all replies.

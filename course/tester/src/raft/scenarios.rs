@@ -190,7 +190,7 @@ fn elections_only(builder: &mut PlanBuilder, name: &str) -> Plan {
 }
 
 fn on_lossy_network(builder: &mut PlanBuilder, name: &str) -> Plan {
-    Plan { net: unreliable_network(), ..like(builder, name) }
+    like(builder, name).with(|it| it.net = unreliable_network())
 }
 
 fn follower_failure(builder: &mut PlanBuilder) -> Plan {

@@ -66,7 +66,7 @@ pub const ALL: &[Scenario] = &[
     Scenario::extended(
         "5d-txn-unreliable",
         "Messages are lost, late and duplicated; each transaction must take effect once.",
-        |builder| finish(Plan { net: hostile_network(), ..txn_plan(builder, 3, 5, 6) }),
+        |builder| finish(txn_plan(builder, 3, 5, 6).with(|it| it.net = hostile_network())),
     ),
     Scenario::extended(
         "5d-txn-server-faults",
@@ -473,7 +473,8 @@ fn client_faults(builder: &mut PlanBuilder, fault: impl Fn(u32) -> ClerkFault) -
 
 /// With two groups, the keys `a` and `b` are in different groups, and so are `c` and `d`.
 fn abandoned(builder: &mut PlanBuilder) -> Plan {
-    let mut plan = Plan { groups: 2, ..three_groups(builder) };
+    let mut plan = three_groups(builder);
+    plan.groups = 2;
     let rng = &mut builder.rng;
     (plan.clients, plan.knobs.snapshot_bytes) = (vec![idle_client(Selector::All); 2], Some(100));
     let append = |keys: [&str; 2], fault| {

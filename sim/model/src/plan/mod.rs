@@ -229,6 +229,13 @@ impl Plan {
         Plan { scenario: scenario.into(), seed, schedule: seed, servers, ..Plan::default() }
     }
 
+    /// This plan after a change, as in `plan.with(|it| it.bug = None)`.
+    #[must_use]
+    pub fn with(mut self, change: impl FnOnce(&mut Plan)) -> Plan {
+        change(&mut self);
+        self
+    }
+
     /// The random number generator from which a scenario draws its plan.
     pub fn rng(scenario: &str, seed: u64) -> Rng {
         Rng::new(seed, scenario)

@@ -334,7 +334,7 @@ mod tests {
     /// Three servers in the group, six in other groups.
     #[test]
     fn messages_to_other_groups_have_a_separate_limit() {
-        let mut resources = ResourceBounds::new(&Plan { groups: 3, ..Plan::default() });
+        let mut resources = ResourceBounds::new(&Plan::default().with(|it| it.groups = 3));
         let known = GhostState::of_group(NodeId(4), 3);
         let load = |own, across| GroupLoad { own, across, others: 6, ..GroupLoad::default() };
         assert_eq!(resources.at_end(&known, 10.0, &load(5_000, 20_000)), Ok(()));

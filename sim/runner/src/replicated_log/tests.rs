@@ -88,7 +88,7 @@ const CHOSEN: [(u32, SlotAct); 3] =
 
 /// Runs two groups of three servers.
 fn run(steps: &[(u32, SlotAct)], quorum: usize) -> CheckedLog {
-    let (plan, steps) = (Plan { groups: 2, ..Plan::default() }, steps.to_vec());
+    let (plan, steps) = (Plan::default().with(|it| it.groups = 2), steps.to_vec());
     let observer = Box::new(CheckedLog(LogChecker::new(&plan, ScriptedLog { quorum }), Vec::new()));
     let setup =
         Setup { seed: 0, schedule: 0, net: plan.net.clone(), limits: plan.limits, observer };
@@ -181,7 +181,13 @@ fn slots_up_to(last: u64) -> Result<StoredSlots, String> {
 
 /// Three voters and two spares, of which these store two slots.
 fn stored_on(holders: &[u32]) -> LogGroup {
-    let mut group = LogGroup::new(&Plan { servers: 5, voters: Some(3), ..Plan::default() }, 1);
+    let mut group = LogGroup::new(
+        &Plan::default().with(|it| {
+            it.servers = 5;
+            it.voters = Some(3);
+        }),
+        1,
+    );
     holders.iter().for_each(|node| group.server(NodeId(*node)).disk = slots_up_to(2));
     group
 }

@@ -26,7 +26,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario::extended(
         "ring-unreliable",
         "Clients contend for few keys on a network that loses messages; strict reads are current.",
-        |builder| Plan { net: unreliable_network(), ..loaded(builder, 5, RingKnobs::default(), 2) },
+        |builder| loaded(builder, 5, RingKnobs::default(), 2).with(|it| it.net = unreliable_network()),
     ),
     Scenario::extended(
         "ring-partitions",

@@ -41,7 +41,9 @@ fn limit_groups(plan: &mut Plan, groups: u32) {
 /// Updates the parts of the plan that may refer to removed groups or servers. These parts are the
 /// operations, the clocks, the voters and the final phase.
 fn adapt_to_size(plan: &mut Plan) {
-    let size = Plan { groups: plan.groups, servers: plan.servers, ..Plan::default() };
+    let mut size = Plan::default();
+    size.groups = plan.groups;
+    size.servers = plan.servers;
     for client in &mut plan.clients {
         let had_none = client.ops.is_empty();
         client
@@ -113,7 +115,8 @@ mod tests {
 
     #[test]
     fn removed_groups_do_not_join() {
-        let mut plan = Plan { groups: 3, ..Plan::new("x", 1, 3) };
+        let mut plan = Plan::new("x", 1, 3);
+        plan.groups = 3;
         let join = |groups: &[u32]| KvOp::Join { groups: groups.into() };
         let op = |op| Op::Kv { after: SimDuration::ZERO, op };
         let ops = vec![op(join(&[2, 3])), op(KvOp::Move { shard: 1, group: 3 })];
@@ -128,7 +131,8 @@ mod tests {
 
     #[test]
     fn a_group_keeps_only_its_own_servers() {
-        let mut plan = Plan { groups: 2, ..Plan::new("x", 1, 3) };
+        let mut plan = Plan::new("x", 1, 3);
+        plan.groups = 2;
         let set = |group, servers: &[u32]| {
             let op = KvOp::SetServers { group, servers: servers.into() };
             Op::Kv { after: SimDuration::ZERO, op }

@@ -243,7 +243,7 @@ mod tests {
             let ops = keys.iter().map(|key| PlannedOp::get(key)).collect();
             let op = KvOp::Txn(PlannedTxn { guards, ops, via: None });
             let ops = vec![Op::Kv { after: SimDuration::ZERO, op }];
-            Plan { clients: vec![Client { ops, ..client(0) }], ..Plan::default() }
+            Plan::default().with(|it| it.clients = vec![Client { ops, ..client(0) }])
         };
         let plan = with(&["g"], &["a", "b", "c"]);
         assert_eq!(List::TxnParts.len(&plan), 3);

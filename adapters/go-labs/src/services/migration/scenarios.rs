@@ -82,7 +82,7 @@ const STORE: &[Scenario] = &[
     Scenario::course(
         "5b-unreliable",
         "Clients append while shards move on a lossy network; the history must be linearizable.",
-        |builder| Plan { net: unreliable_network(), ..appends_during_changes(builder, false) },
+        |builder| appends_during_changes(builder, false).with(|it| it.net = unreliable_network()),
     ),
     Scenario::extended(
         "5b-retry-at-new-owner",
@@ -139,8 +139,9 @@ struct MigrationScript {
 
 impl MigrationScript {
     fn new(builder: &mut PlanBuilder, groups: u32, max_log_bytes: Option<u32>) -> MigrationScript {
-        let mut plan =
-            Plan { groups, clients: vec![idle_client(All)], ..black_box_plan(builder, 3) };
+        let mut plan = black_box_plan(builder, 3);
+        plan.groups = groups;
+        plan.clients = vec![idle_client(All)];
         (plan.knobs.snapshot_bytes, plan.final_phase.within) =
             (max_log_bytes, SimDuration::secs(120));
         MigrationScript { plan, invoked: 0 }

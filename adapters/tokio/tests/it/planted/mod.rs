@@ -57,7 +57,7 @@ fn hunt(suite: &Suite, bug: &str, kind: ServerFault) -> Result<(), String> {
         let Some(why) = failure(suite, &plan) else { continue };
         let run = format!("{bug}: {swarm}, seed {}", plan.seed);
         println!("{run}: {why}");
-        return match failure(suite, &Plan { bug: None, ..plan }) {
+        return match failure(suite, &plan.with(|it| it.bug = None)) {
             Some(why) => Err(format!("{run} also fails without the bug: {why}")),
             None => Ok(()),
         };

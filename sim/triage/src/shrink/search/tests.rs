@@ -23,7 +23,7 @@ impl Tester for Fake {
             self.asked += 1;
             self.asked <= budget && (self.fails)(plan)
         })?;
-        Some((found, Plan { schedule: 3, ..candidates[found].clone() }))
+        Some((found, candidates[found].clone().with(|it| it.schedule = 3)))
     }
 
     fn violation_time(&self) -> SimDuration {
