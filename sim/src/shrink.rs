@@ -15,7 +15,6 @@ use crate::campaign::IsolatedRuns;
 use crate::plan::Plan;
 use crate::system::System;
 use sim_triage::shrink::in_this_process;
-use std::sync::Arc;
 
 pub use sim_triage::shrink::Size;
 pub use sim_triage::shrink::{FairnessGuard, Options, Runner, ShrinkError, Tester, shrink};

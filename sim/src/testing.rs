@@ -9,7 +9,6 @@ use crate::runner::{Record, RunReport};
 use crate::scenario::Suite;
 use crate::system::System;
 use std::io::Write;
-use std::sync::Arc;
 use std::time::Duration;
 
 /// The number of seeds without `SHARDLAB_SEEDS`.
@@ -46,7 +45,7 @@ pub fn seeds_or(default: u64) -> std::ops::Range<u64> {
 /// process. So does a stack overflow; `replay` then shows the last events of its seed.
 pub fn execute_plan(system: &System, plan: &Plan, record: Record) -> RunReport {
     run_or_stop(system, plan, record, HANG_AFTER).unwrap_or_else(|stuck| {
-        let commands = RunCommands::of_job(&program(), &Job::of(&plan));
+        let commands = RunCommands::of_job(&program(), &Job::of(plan));
         let report = stuck.report(&commands, Some(timeline::text::Screen::PLAIN));
         if stuck.has_spoiled_process() {
             // The harness would keep the message of a panic until all tests have ended.

@@ -5,7 +5,6 @@ use sim::explain::{ExplainOptions, MIN_FORKS, explain};
 use sim::plan::Plan;
 use sim::runner::{Record, RunFork, RunReport, run_fork_here, run_plan};
 use sim::scenario::{Origin, Suite};
-use std::sync::Arc;
 use std::time::Duration;
 use timeline::{DeliveryOutcome, EventKind, Timeline, TimelineEvent};
 

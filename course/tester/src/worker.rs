@@ -155,7 +155,7 @@ fn explain(suite: &Suite, mut plan: Plan, budget: u64) -> Option<ShownFailure> {
 
 fn watch(suite: &Suite, request: WatchRequest) -> Option<WorkerReply> {
     let plan = request.watch;
-    let stuck = match record_last_run(&suite.system, &(&plan).into(), request.limit) {
+    let stuck = match record_last_run(&suite.system, &plan, request.limit) {
         Ok(run) => return Some(WorkerReply::Verdict(run.violation().map(|it| it.check.clone()))),
         // Where a slow run stops depends on the machine.
         Err(stuck) if stuck.was_advancing() => return Some(WorkerReply::Explained(None)),

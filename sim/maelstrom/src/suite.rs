@@ -12,7 +12,6 @@ use labrpc::lock;
 use sim::cli::UnrepeatableSuite;
 use sim::runner::{Record, RunReport, run_plan};
 use sim::system::System;
-use sim::system::SystemUnderTest;
 use std::sync::{Arc, Mutex};
 
 pub struct ProgramSuite {

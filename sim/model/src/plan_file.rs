@@ -1,6 +1,5 @@
 //! Parses the text of a plan. The version comes first, because it decides which keys are known.
 
-use crate::compat::plan_meaning;
 use crate::plan::check::check_format;
 use crate::plan::{Plan, PlanError};
 use serde::Deserialize;

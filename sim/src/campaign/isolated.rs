@@ -22,7 +22,7 @@ impl IsolatedRuns {
     pub(crate) fn run(&self, plan: &Plan, limit: Duration) -> Option<RunSummary> {
         let idle = lock(&self.0).pop();
         let (mut process, messages) = idle.or_else(start)?;
-        let job = Job::of(&plan);
+        let job = Job::of(plan);
         let plan = Some(plan.to_json());
         let watch = Some(TaskWatch { limit, width: 0, expects_crash: false });
         process.send(&Task { id: 0, job, plan, trace_file: None, watch }).ok()?;

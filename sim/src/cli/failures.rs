@@ -307,7 +307,7 @@ impl FailureStore<'_> {
         let timeline = report.timeline();
         write(PLAN_FILE, plan.to_json())?;
         // The page can travel without its directory, so its commands name the seed.
-        let by_seed = RunCommands::of_job(&program(), &Job::of(&plan)).for_page(&timeline);
+        let by_seed = RunCommands::of_job(&program(), &Job::of(plan)).for_page(&timeline);
         let page = RunPage { commands: by_seed, ..RunPage::of(&timeline) };
         write("run.html", page.to_html_with(excerpt_of(&timeline).as_ref()))?;
         if crate::runner::missing_history(&suite.system, &report.history).is_none() {
@@ -326,7 +326,7 @@ impl FailureStore<'_> {
         let found = Finding::Violation(Box::new(violation.clone()));
         let story = ReportStyle::LONG.report(
             &commands,
-            (&Job::of(&plan), &found),
+            (&Job::of(plan), &found),
             Some(report),
             Screen::PLAIN,
         );
@@ -340,13 +340,13 @@ fn read(file: &Path) -> String {
 
 /// A slow system may not finish a single smaller run in [`SHRINK_TIME`].
 fn has_same_parts(shrunk: &Plan, original: &Plan) -> bool {
-    Size::of(&shrunk) == Size::of(&original)
+    Size::of(shrunk) == Size::of(original)
         && (&shrunk.operators, &shrunk.lock_delays) == (&original.operators, &original.lock_delays)
 }
 
 /// `faults` are those of the run, because a plan also has faults in its steps.
 fn smaller_lines(shrunk: &Plan, faults: FaultCounts) -> Vec<String> {
-    let Size { ops, steps, .. } = Size::of(&shrunk);
+    let Size { ops, steps, .. } = Size::of(shrunk);
     let ops = format_count(ops, "operation");
     let steps = format_count(steps, "step");
     let text =

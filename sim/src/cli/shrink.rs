@@ -10,7 +10,7 @@ use crate::oracle::Violation;
 use crate::plan::Plan;
 use crate::runner::Record;
 use crate::scenario::Suite;
-use crate::shrink::{Options, ShrinkError, Size, runner_of_command, shrink};
+use crate::shrink::{self, Options, ShrinkError, Size, runner_of_command};
 use labrpc::sim::SimDuration;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -83,7 +83,7 @@ pub fn shrink(suites: &[Suite], args: &ShrinkArgs) -> Result<u8, Usage> {
             }
         })?;
     let violation = runner.violation().clone();
-    let least = shrink(&plan, &mut runner);
+    let least = shrink::shrink(&plan, &mut runner);
     runner.finish_progress();
     write_new(&out, &least.to_json())?;
     let seconds = started.elapsed().as_secs_f64();
@@ -150,7 +150,7 @@ struct ShrunkFile<'a> {
 }
 
 fn describe_size(plan: &Plan) -> String {
-    let mut size = Size::of(&plan).to_string();
+    let mut size = Size::of(plan).to_string();
     if !plan.lock_delays.is_empty() {
         size += &format!(", delays at {}", format_count(plan.lock_delays.len(), "lock"));
     }

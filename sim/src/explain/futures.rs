@@ -6,7 +6,6 @@ use crate::plan::Plan;
 use crate::runner::{Record, RunFork, RunReport};
 use crate::system::System;
 use labrpc::sim::SimDuration;
-use std::sync::Arc;
 use std::time::Duration;
 use timeline::CurvePoint;
 

@@ -18,7 +18,6 @@ use crate::plan::Plan;
 use crate::runner::RunFork;
 use crate::system::System;
 use labrpc::sim::Fork;
-use std::sync::Arc;
 use std::time::Duration;
 use timeline::{Explanation, Timeline};
 

@@ -64,6 +64,7 @@ impl PlannedCall {
         }
     }
 
+    /// The call as an operation of a client.
     pub fn to_op(&self) -> KvOp {
         KvOp::Custom(serde_json::json!(self))
     }

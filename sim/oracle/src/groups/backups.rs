@@ -24,6 +24,7 @@ impl Oracles {
         served.collect()
     }
 
+    /// Notes that an operator begins a procedure, and returns what is acknowledged by then.
     pub fn procedure_began(&mut self, procedure: &ClusterProcedure) -> ProcedureStart {
         if *procedure == ClusterProcedure::Restore {
             self.expiry.first_restore.get_or_insert(self.stamp.at);

@@ -14,7 +14,6 @@ use sim_model::plan::Plan;
 use sim_model::system::System;
 use sim_runner::{Record, RunFork, RunReport, events_of_stopped_run};
 use sim_runner::{record_here_until, run_fork_here};
-use std::sync::Arc;
 use std::time::Duration;
 use watch::{StoppedThread, watch};
 
@@ -151,7 +150,7 @@ impl WatchedRun<'_> {
             HangCause::BusyTasks => probe.latest_activity(),
             _ => probe.activity(),
         });
-        let stuck = StuckRun::new(&self.plan, cause, self.limits, activity, events);
+        let stuck = StuckRun::new(self.plan, cause, self.limits, activity, events);
         Box::new(StuckRun { is_clean, ..stuck })
     }
 }

@@ -41,9 +41,8 @@ fn limit_groups(plan: &mut Plan, groups: u32) {
 /// Updates the parts of the plan that may refer to removed groups or servers. These parts are the
 /// operations, the clocks, the voters and the final phase.
 fn adapt_to_size(plan: &mut Plan) {
-    let mut size = Plan::default();
-    size.groups = plan.groups;
-    size.servers = plan.servers;
+    let size =
+        Plan::new(&plan.scenario, plan.seed, plan.servers).with(|it| it.groups = plan.groups);
     for client in &mut plan.clients {
         let had_none = client.ops.is_empty();
         client

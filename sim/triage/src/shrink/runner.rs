@@ -15,7 +15,6 @@ use sim_model::plan::Plan;
 use sim_model::system::System;
 use sim_runner::{Record, RunReport, RunSummary};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 use xxhash_rust::xxh3::xxh3_128;

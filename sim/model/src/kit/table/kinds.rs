@@ -27,6 +27,7 @@ macro_rules! kinds {
                 }
             }
 
+            /// One sentence that describes it.
             pub const fn about(self) -> &'static str {
                 match self {
                     $(FaultKind::$kind => $about,)+
@@ -63,6 +64,7 @@ impl FaultKind {
         Self::all_except(&[Self::AddressChanges, Self::Corruption, Self::LostDisks])
     }
 
+    /// The kinds that remain if a program does not survive the `excluded` ones.
     pub fn all_except(excluded: &[FaultKind]) -> Vec<FaultKind> {
         Self::ALL.iter().copied().filter(|kind| !kind.is_excluded_by(excluded)).collect()
     }

@@ -27,7 +27,7 @@ fn a_plan_round_trips_through_json() {
 
 #[test]
 fn an_impossible_plan_is_rejected_with_the_place() {
-    let cases: [(&str, String); 8] = [
+    let cases: [(&str, String); 7] = [
         (
             "script[0]: no earlier step adds the rule `x`",
             rejected(|plan| _ = plan.act(Action::Release("x".into()))),
