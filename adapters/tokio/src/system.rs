@@ -7,7 +7,7 @@ use crate::counts::{FaultCounter, SharedCounts};
 use crate::errors_without_faults::ErrorWatch;
 use crate::machine::{MachineOptions, ServiceHost};
 use futures::future::BoxFuture;
-use labrpc::settings::{FileSystem, LINUX_TCP};
+use labrpc::settings::FileSystem;
 use labrpc::{Direction, Env, Kind, NodeId, lock};
 use sim_model::checks::CheckInfo;
 use sim_model::plan::{OwnSetting, Plan};
@@ -108,9 +108,8 @@ impl<C: Clone + Send + 'static> BlackBox for TokioSystem<C> {
         let start = "the start of the load";
         let bug = plan.bug.clone();
         let checks = LoadChecks { availability: AVAILABILITY, real_work: REAL_WORK, start };
-        // Plans from release 0.1.3 lack the setting. A plan from a file may have lasting faults.
-        let is_healthy = plan.settings.get(LINUX_TCP.name) == Some(&1)
-            && (plan.net.drop, plan.disk.write_error, plan.disk.sync_error) == (0, 0, 0)
+        // A plan from a file may have lasting faults.
+        let is_healthy = (plan.net.drop, plan.disk.write_error, plan.disk.sync_error) == (0, 0, 0)
             && plan.disk.capacity.is_none();
         let load = ServerLoad::begin(self.workload.clone(), checks, plan, referee.clone());
         if self.options.shares_localhost {

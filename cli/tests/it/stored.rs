@@ -96,6 +96,18 @@ pub fn assert_contains(new: &Value, old: &Value, words: &BTreeMap<String, String
     }
 }
 
+/// The JSON of a plan, without the two settings that chose among earlier models of TCP and disks.
+fn without_choice_of_world(text: &str) -> Value {
+    let mut plan: serde_json::Map<String, Value> = serde_json::from_str(text).unwrap();
+    if let Some(Value::Object(settings)) = plan.get_mut("settings") {
+        settings.retain(|name, _| name != "linux_tcp" && name != "file_system");
+        if settings.is_empty() {
+            plan.remove("settings");
+        }
+    }
+    plan.into()
+}
+
 #[test]
 fn plans_keep_their_content() {
     let words = documented_words();
@@ -103,7 +115,7 @@ fn plans_keep_their_content() {
     for file in files("plans") {
         let name = file.display().to_string();
         let text = read(&file);
-        let recorded: Value = serde_json::from_str(&text).unwrap();
+        let recorded = without_choice_of_world(&text);
         let plan = Plan::from_json(&text).unwrap_or_else(|why| panic!("{name}: {why}"));
         keys_of_format_4.extend(plan.operators.first().map(|_| "operators"));
         keys_of_format_4.extend(plan.lock_delays.first().map(|_| "lock_delays"));

@@ -2,6 +2,7 @@
 
 mod meaning;
 mod words;
+mod world;
 
 use serde_json::Value;
 use words::Reworded;
@@ -26,11 +27,14 @@ impl UpgradedPlan<'_> {
 pub fn upgrade(text: &str, format: Option<u64>) -> UpgradedPlan<'_> {
     let reworded = Reworded::of(text, format);
     let text = reworded.text();
-    if reworded.is_old()
+    if (reworded.is_old() || world::may_be_selected(&text))
         && let Ok(original) = text.parse::<Value>()
     {
         let mut plan = original.clone();
-        meaning::preserve(&mut plan);
+        if reworded.is_old() {
+            meaning::preserve(&mut plan);
+        }
+        world::drop_selection(&mut plan);
         if plan != original {
             return UpgradedPlan { text: format!("{plan:#}"), reworded: None };
         }
@@ -60,6 +64,21 @@ mod tests {
         }
         let script = script_of(json!([crash("not($a)"), {"do": bind("S1")}]));
         assert_eq!(script, json!([{"do": bind("none")}, crash("not($a)"), {"do": bind("S1")}]));
+    }
+
+    #[test]
+    fn only_the_keys_that_selected_a_world_are_dropped() {
+        let plan = |settings, rules| {
+            let warm_up = json!({"do": {"invoke": {"client": 1, "op": {"custom": rules}}}});
+            json!({"format": 3, "settings": settings, "script": [warm_up]})
+        };
+        let old = plan(
+            json!({"linux_tcp": 1, "file_system": 2, "page_items": 3}),
+            json!({"fingerprint": 7, "load": "shared-turns"}),
+        );
+        assert_eq!(upgraded(&old), plan(json!({"page_items": 3}), json!({"fingerprint": 7})));
+        let foreign = plan(json!({}), json!({"load": "shared-turns"}));
+        assert_eq!(upgraded(&foreign), foreign);
     }
 
     #[test]

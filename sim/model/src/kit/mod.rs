@@ -307,8 +307,8 @@ impl Suite {
         plan.suite = self.name.into();
         plan.bug = bug.map(String::from);
         self.system.adapt_plan(&mut plan);
-        if let Some(file_system) = options.file_system {
-            power_failures::draw(&builder, &mut plan, file_system);
+        if options.file_system.is_some() {
+            power_failures::draw(&builder, &mut plan);
         }
         waivers::waive(&mut plan);
         plan.module = self.system.module().map(String::from);

@@ -6,7 +6,6 @@
 
 use crate::kit::builder::PlanBuilder;
 use crate::plan::{Action, Plan, Step};
-use labrpc::settings::{FILE_SYSTEM, FileSystem};
 
 /// The word for reports, and the shares of unsynced writes that are kept and torn, in ppm.
 type Survival = (&'static str, u32, u32);
@@ -18,9 +17,8 @@ const SOMETHING: [Survival; 3] =
 /// The share of runs in which nothing survives, in ppm.
 const NOTHING_SURVIVES: u32 = 400_000;
 
-/// Gives a plan its file system, and replaces the `keep` and `tear` of its disks.
-pub(crate) fn draw(builder: &PlanBuilder, plan: &mut Plan, file_system: FileSystem) {
-    plan.set(FILE_SYSTEM.name, file_system as u64);
+/// Replaces the `keep` and `tear` of the disks of a plan.
+pub(crate) fn draw(builder: &PlanBuilder, plan: &mut Plan) {
     let mut rng = builder.separate_rng("power failures");
     let (amount, keep, tear) =
         if rng.chance(NOTHING_SURVIVES) { NOTHING } else { *rng.pick(&SOMETHING) };
@@ -70,6 +68,7 @@ mod tests {
     use crate::system::System;
     use crate::system::SystemOptions;
     use crate::system::black_box::{BlackBox, BlackBoxRun, Referee};
+    use labrpc::settings::FileSystem;
     use labrpc::sim::SimDuration;
     use std::sync::Arc;
 
@@ -122,7 +121,6 @@ mod tests {
     fn the_draw_holds_for_the_whole_run_and_adds_no_torn_writes() {
         for model in [FileSystem::Ext4, FileSystem::Posix] {
             for plan in plans(Some(model)) {
-                assert_eq!(FileSystem::of(&plan.tuning(&[])), Some(model));
                 assert_eq!(plan.disk.tear, 0);
                 let same = Action::Disk { who: Selector::All, conditions: plan.disk.clone() };
                 assert_eq!(plan.faults[0].action, same);
@@ -134,7 +132,6 @@ mod tests {
     fn a_system_without_a_file_system_keeps_its_plans() {
         for plan in plans(None) {
             assert_eq!(plan.disk.keep, 500_000);
-            assert!(plan.settings.is_empty());
         }
     }
 }

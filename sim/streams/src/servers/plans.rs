@@ -3,7 +3,7 @@
 use super::operation::{GET, MethodCall, PUT};
 use super::workload::ServerWorkload;
 use labrpc::Rng;
-use labrpc::settings::{CONNECTION_RESETS, LINUX_TCP, NAME_FAILURES};
+use labrpc::settings::{CONNECTION_RESETS, NAME_FAILURES};
 use labrpc::sim::{DurationRange, RunLimits, SimDuration};
 use serde::Deserialize;
 use sim_model::kit::Scenario;
@@ -60,7 +60,6 @@ pub fn draw(load: &ServerWorkload, scenario: &str, seed: u64) -> Plan {
     plan.final_phase.within = SimDuration::secs(1_800);
     plan.limits =
         RunLimits { time: SimDuration::secs(3_600), events_per_ms: 100_000, ..plan.limits };
-    plan.set(LINUX_TCP.name, 1);
     // With a slower sync, more crashes interrupt one.
     plan.disk.sync = DurationRange::millis(1, *rng.pick(&[2, 5, 10]));
     if !load.strict_disk {

@@ -2,9 +2,7 @@
 //! phase.
 
 use super::search::Edit;
-use labrpc::settings::{
-    DISK_FAULTS_EXCUSE_EXITS, FAILED_SYNC_KEEPS_CACHE, FILE_SYSTEM, LINUX_TCP, WALL_CLOCK_STEPS,
-};
+use labrpc::settings::{DISK_FAULTS_EXCUSE_EXITS, FAILED_SYNC_KEEPS_CACHE, WALL_CLOCK_STEPS};
 use labrpc::sim::{DiskConditions, NetConditions};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -26,15 +24,12 @@ pub(super) fn knobs() -> Vec<Edit> {
 
 /// The settings that stay. Without them a program can fail in ways that it cannot on Linux, so the
 /// shrunk plan might still fail after the bug is fixed.
-const MODELS: [&str; 4] =
-    [FILE_SYSTEM.name, LINUX_TCP.name, WALL_CLOCK_STEPS.name, DISK_FAULTS_EXCUSE_EXITS.name];
+const MODELS: [&str; 3] =
+    [WALL_CLOCK_STEPS.name, DISK_FAULTS_EXCUSE_EXITS.name, FAILED_SYNC_KEEPS_CACHE.name];
 
 /// Edits that reset all settings, then each of the laboratory, then each of the system.
 pub(super) fn settings(plan: &Plan) -> Vec<Edit> {
-    let has_file_system = plan.settings.contains_key(FILE_SYSTEM.name);
-    let stays = move |name: &str| {
-        MODELS.contains(&name) || (has_file_system && name == FAILED_SYNC_KEEPS_CACHE.name)
-    };
+    let stays = |name: &str| MODELS.contains(&name);
     let own = plan.settings.keys().filter(|name| name.contains('.')).cloned();
     let names = SETTINGS.iter().map(|it| it.name.to_string()).chain(own);
     let names = names.filter(|name| !stays(name));
@@ -146,15 +141,14 @@ mod tests {
     }
 
     #[test]
-    fn no_edit_drops_the_file_system_or_the_model_of_tcp() {
+    fn no_edit_drops_a_setting_that_models_linux() {
         let mut plan = Plan::default();
-        plan.set(FILE_SYSTEM.name, 1);
-        plan.set(LINUX_TCP.name, 1);
+        plan.set(FAILED_SYNC_KEEPS_CACHE.name, 1);
         plan.set("page_items", 1);
         for edit in settings(&plan) {
             edit(&mut plan);
         }
-        assert_eq!(Vec::from_iter(plan.settings.into_keys()), [FILE_SYSTEM.name, LINUX_TCP.name]);
+        assert_eq!(Vec::from_iter(plan.settings.into_keys()), [FAILED_SYNC_KEEPS_CACHE.name]);
     }
 
     #[test]
