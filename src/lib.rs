@@ -55,8 +55,6 @@ mod gauge;
 pub use bugs::Bug;
 pub use kvraft::store::growth::adds_data;
 pub use procedure::ProcedureError;
-#[cfg(feature = "sim")]
-pub use suites::operated::suites_with_operators;
 
 #[cfg(feature = "sim")]
 mod handlers;

@@ -7,13 +7,13 @@ use crate::counts::{FaultCounter, SharedCounts};
 use crate::errors_without_faults::ErrorWatch;
 use crate::machine::{MachineOptions, ServiceHost};
 use futures::future::BoxFuture;
-use labrpc::settings::{FileSystem, LINUX_TCP};
+use labrpc::settings::FileSystem;
 use labrpc::{Direction, Env, Kind, NodeId, lock};
 use sim_model::checks::CheckInfo;
-use sim_model::{LockPlace, UserProgram};
 use sim_model::plan::{OwnSetting, Plan};
 use sim_model::system::black_box::{BlackBox, BlackBoxClient, BlackBoxRun, LeaderProbe, Referee};
 use sim_model::system::{BugInfo, SystemOptions};
+use sim_model::{LockPlace, UserProgram};
 use sim_streams::{
     LoadChecks, ServerClient, ServerLoad, ServerWorkload, host_name, plans, requests,
 };
@@ -98,7 +98,9 @@ impl<C: Clone + Send + 'static> BlackBox for TokioSystem<C> {
                 workload.clients = clients;
             }
         }
-        *plan = Plan { bug: plan.bug.take(), ..plans::draw(&workload, &plan.scenario, plan.seed) };
+        let bug = plan.bug.take();
+        *plan = plans::draw(&workload, &plan.scenario, plan.seed);
+        plan.bug = bug;
         plan.sampled.push(format!("rate: {} operations per second", workload.rate));
     }
 
@@ -106,9 +108,8 @@ impl<C: Clone + Send + 'static> BlackBox for TokioSystem<C> {
         let start = "the start of the load";
         let bug = plan.bug.clone();
         let checks = LoadChecks { availability: AVAILABILITY, real_work: REAL_WORK, start };
-        // Plans from release 0.1.3 lack the setting. A plan from a file may have lasting faults.
-        let is_healthy = plan.settings().get(LINUX_TCP.name) == Some(&1)
-            && (plan.net.drop, plan.disk.write_error, plan.disk.sync_error) == (0, 0, 0)
+        // A plan from a file may have lasting faults.
+        let is_healthy = (plan.net.drop, plan.disk.write_error, plan.disk.sync_error) == (0, 0, 0)
             && plan.disk.capacity.is_none();
         let load = ServerLoad::begin(self.workload.clone(), checks, plan, referee.clone());
         if self.options.shares_localhost {

@@ -5,7 +5,6 @@ use sim::explain::{ExplainOptions, MIN_FORKS, explain};
 use sim::plan::Plan;
 use sim::runner::{Record, RunFork, RunReport, run_fork_here, run_plan};
 use sim::scenario::{Origin, Suite};
-use std::sync::Arc;
 use std::time::Duration;
 use timeline::{DeliveryOutcome, EventKind, Timeline, TimelineEvent};
 
@@ -19,9 +18,8 @@ pub fn swarms() -> impl Iterator<Item = (Suite, Plan)> {
 }
 
 fn forked(suite: &Suite, plan: &Plan, fork: Fork, redraws_plan: bool) -> RunReport {
-    let (system, plan, fork) =
-        (suite.system.clone(), Arc::new(plan.clone()), RunFork { fork, redraws_plan });
-    std::thread::spawn(move || run_fork_here(&system, plan, Record::Everything, Some(fork)))
+    let (system, plan, fork) = (suite.system.clone(), plan.clone(), RunFork { fork, redraws_plan });
+    std::thread::spawn(move || run_fork_here(&system, &plan, Record::Everything, Some(fork)))
         .join()
         .unwrap()
 }

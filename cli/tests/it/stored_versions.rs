@@ -57,7 +57,7 @@ fn every_earlier_word_of_a_plan_is_understood() {
     let old = file("words.json", &text);
     let new: Value = serde_json::from_str(&run(&["plan", &old], 0)).unwrap();
     assert_contains(&new, &serde_json::from_str(&text).unwrap(), &words, "plan");
-    assert_eq!((&new["format"], &new["sampled"]), (&json!(FORMAT), &json!(["mute"])));
+    assert_eq!((&new["format"], &new["sampled"]), (&json!(2), &json!(["mute"])));
     assert_eq!(new["script"][8]["do"]["invoke"]["op"]["put"]["value"], "ordering");
     run(&["replay", &old], 0);
     let same = Plan::from_json(&text).unwrap();
@@ -117,7 +117,7 @@ fn what_had_no_effect_in_an_older_plan_still_has_none() {
 
 #[test]
 fn a_newer_plan_is_refused_before_its_unknown_keys() {
-    let newer = format!(r#"{{"weather":{{}},"format":{}}}"#, sim::NEWEST_FORMAT + 1);
+    let newer = format!(r#"{{"weather":{{}},"format":{}}}"#, FORMAT + 1);
     let path = file("newer.json", &newer);
     let commands: [&[&str]; 6] = [
         &["replay"],
@@ -190,14 +190,14 @@ fn newer_events_are_refused_before_their_unknown_keys() {
 }
 
 #[test]
-fn results_state_their_version_and_keep_their_earlier_keys() {
+fn results_state_their_version() {
     let path = file("results.json", "");
     run(&["run", "re-election", "--seeds", "2", "--disable", "progress", "--json", &path], 0);
     let text = read(path.as_ref());
     assert_eq!(text.lines().count(), 2);
     for line in text.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()) {
-        assert_eq!((&line["format"], &line["mute"]), (&json!(3), &json!(["progress"])));
-        assert_eq!(line["disabled_checks"], line["mute"]);
+        assert_eq!((&line["format"], &line["disabled_checks"]), (&json!(3), &json!(["progress"])));
+        assert_eq!(line.get("mute"), None);
     }
     let report = run(&["report", &file("results-bom.json", &format!("\u{feff}{text}"))], 0);
     assert!(report.contains("2 runs:") && !report.contains("format 1"), "{report}");
@@ -245,7 +245,7 @@ fn a_failure_that_an_earlier_release_saved_is_not_saved_again() {
     run(&campaign, 1);
     let before = saved();
     let plan = before[0].join("plan.json");
-    let older = read(&plan).replace(&format!("\"format\": {FORMAT}"), "\"format\": 1");
+    let older = read(&plan).replace("\"format\": 2", "\"format\": 1");
     std::fs::write(&plan, older).unwrap();
     run(&campaign, 1);
     assert_eq!(saved(), before);

@@ -9,6 +9,7 @@ pub use crate::sandbox::MEMORY_LIMIT;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
 use sim::campaign::{Finding, Job, RunCommands, failure_report};
+use sim::oracle::Violation;
 use sim::plan::Plan;
 use sim::record_last_run;
 use sim::runner::{Record, RunOutcome, run_plan};
@@ -54,7 +55,6 @@ pub struct WatchRequest {
 impl GraderRequest {
     /// The request as JSON. The grader's package is not optimized, and would take several times as
     /// long.
-    #[doc(hidden)]
     #[inline(never)]
     pub fn to_json(&self) -> Box<RawValue> {
         serde_json::value::to_raw_value(self).expect("a plan is JSON")
@@ -64,7 +64,7 @@ impl GraderRequest {
 /// Calls the compiled parser of plans. Another copy of it would be two fifths of this package.
 fn plan_from_text<'de, D: Deserializer<'de>>(json: D) -> Result<Plan, D::Error> {
     let text = Box::<RawValue>::deserialize(json)?;
-    Plan::from_json_unchecked(text.get()).map_err(serde::de::Error::custom)
+    Plan::parse(text.get()).map_err(serde::de::Error::custom)
 }
 
 /// What a worker sends to the grader.
@@ -147,7 +147,7 @@ fn explain(suite: &Suite, mut plan: Plan, budget: u64) -> Option<ShownFailure> {
     }
     let mut run = run_plan(&suite.system, &plan, Record::Everything);
     let RunOutcome::Violated(violation) = &mut run.outcome else { return None };
-    violation.detail = portable(&violation.detail).chars().take(MAX_DETAIL_CHARS).collect();
+    violation.detail = portable(violation).chars().take(MAX_DETAIL_CHARS).collect();
     let finding = Finding::Violation(violation.clone());
     let report = failure_report(&commands, &Job::of(&plan), &finding, Some(&run), Screen::PLAIN);
     shown(&plan, report, &run.timeline())
@@ -155,7 +155,7 @@ fn explain(suite: &Suite, mut plan: Plan, budget: u64) -> Option<ShownFailure> {
 
 fn watch(suite: &Suite, request: WatchRequest) -> Option<WorkerReply> {
     let plan = request.watch;
-    let stuck = match record_last_run(&suite.system, &(&plan).into(), request.limit) {
+    let stuck = match record_last_run(&suite.system, &plan, request.limit) {
         Ok(run) => return Some(WorkerReply::Verdict(run.violation().map(|it| it.check.clone()))),
         // Where a slow run stops depends on the machine.
         Err(stuck) if stuck.was_advancing() => return Some(WorkerReply::Explained(None)),
@@ -196,8 +196,10 @@ pub fn save_command(scenario: &str, plan: &str) -> String {
 }
 
 /// Removes the directories of this machine from the location of a panic in a library.
-fn portable(detail: &str) -> String {
-    let Some((message, place)) = detail.rsplit_once(" (at /") else { return detail.into() };
+fn portable(Violation { detail, facts, .. }: &Violation) -> String {
+    let Some(place) = facts.place.as_deref().filter(|place| place.starts_with('/')) else {
+        return detail.clone();
+    };
     let package = place.rfind("/src/").and_then(|src| place[..src].rfind('/'));
-    format!("{message} (at {}", &place[package.map_or(0, |slash| slash + 1)..])
+    detail.replace(place, &place[package.unwrap_or(0) + 1..])
 }

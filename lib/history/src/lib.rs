@@ -17,7 +17,6 @@
 //! assert_eq!(history.to_lines().lines().count(), 2);
 //! ```
 
-mod compat;
 mod describe;
 mod edn;
 mod escape;

@@ -6,9 +6,6 @@
 #![warn(missing_docs)]
 
 pub mod checks;
-#[doc(hidden)]
-pub mod compat;
-mod field_path;
 pub mod kit;
 pub mod plan;
 mod plan_file;
@@ -23,8 +20,6 @@ pub use plan::lock_delay::{LockDelay, LockPlace};
 pub use plan::operator::{MoveFailure, Operator, OperatorCommand, Procedure, RingProcedure};
 pub use plan::pipeline::{Pipeline, PipelineStep};
 pub use plan::selector::BUSIEST;
-pub use plan::spec::NEWEST_FORMAT;
-pub use plan::spec::RunSpec;
 pub use plan::step::ANY_FILE;
 pub use system::code::{CodeAct, CodeEvent, CodeObserver, CodeRemark};
 pub use system::operated_cluster::{

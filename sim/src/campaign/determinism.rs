@@ -87,7 +87,7 @@ fn check_batch(batch: &[Pending], timeout: Duration, most: usize) -> Findings {
     let task = |Pending { nth, job, .. }: &Pending| Task {
         id: *nth,
         job: job.clone(),
-        spec: None,
+        plan: None,
         trace_file: None,
         watch: None,
     };
@@ -164,13 +164,13 @@ fn record(
         Repetition::Times(times) => (Vec::new(), times),
         Repetition::AfterOthers => (batch.iter().filter(|it| it.job != *job).cloned().collect(), 1),
     };
+    let directory = tempfile::tempdir()?;
     for nth in 0..times {
-        let path =
-            std::env::temp_dir().join(format!("shardlab-{}-{nth}.trace", std::process::id()));
+        let path = directory.path().join(format!("{nth}.trace"));
         tasks.push(Task {
             id: 0,
             job: job.clone(),
-            spec: None,
+            plan: None,
             trace_file: Some(path),
             watch: None,
         });
@@ -179,7 +179,6 @@ fn record(
     let mut traces = Vec::new();
     for path in tasks.iter().filter_map(|task| task.trace_file.as_ref()) {
         let text = std::fs::read_to_string(path).unwrap_or_default();
-        let _ = std::fs::remove_file(path);
         if traces.len() < 2 && !traces.contains(&text) {
             traces.push(text);
         }
@@ -202,7 +201,7 @@ mod tests {
                 bug: None,
                 disabled_checks: Vec::new(),
             },
-            spec: None,
+            plan: None,
             trace_file: None,
             watch: None,
         };

@@ -170,8 +170,6 @@ impl SystemUnderTest for ShardlabRaft {
         options
     }
 
-    sim_model::released_option_methods!(SystemUnderTest);
-
     fn bugs(&self) -> Vec<BugInfo> {
         crate::bugs::cards("raft")
     }

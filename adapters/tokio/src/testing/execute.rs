@@ -8,7 +8,7 @@ use sim_model::plan::Plan;
 use sim_runner::{Record, RunOutcome, RunReport, RunSummary};
 use sim_triage::diagnosis::ComparedTrace;
 use sim_triage::failure_report::finding_text;
-use sim_triage::hang::{HangCause, run_spec_or_report};
+use sim_triage::hang::{HangCause, run_or_report};
 use sim_triage::source_text::excerpt_of;
 use sim_triage::{Finding, Job, StuckRun};
 use std::collections::BTreeSet;
@@ -60,7 +60,7 @@ pub(super) fn execute(
     record: Record,
 ) -> Result<FinishedRun, StoppedRun> {
     *lock(&test.counts) = RunCounts::default();
-    let report = run_spec_or_report(&test.suite.system, &plan.into(), record, HANG_AFTER);
+    let report = run_or_report(&test.suite.system, plan, record, HANG_AFTER);
     let mut report = report.map_err(|stuck| hang_report(*stuck))?;
     name_client(&mut report);
     let violation = report.violation().filter(|_| detail == Detail::Report);
@@ -82,11 +82,10 @@ pub(super) fn execute(
 /// The runner names the node of a panic as a server, even if it is that of a client.
 fn name_client(report: &mut RunReport) {
     if let RunOutcome::Violated(violation) = &mut report.outcome
-        && let Some((node, message)) = violation.detail.split_once(" panicked: ")
-        && let Some(node) = node.strip_prefix('S').and_then(|it| it.parse::<u32>().ok())
-        && node > report.servers
+        && let Some(node) = violation.facts.node.filter(|node| node.0 > report.servers)
     {
-        violation.detail = format!("C{} panicked: {message}", node - report.servers);
+        let client = format!("C{}", node.0 - report.servers);
+        violation.detail = violation.detail.replacen(&node.to_string(), &client, 1);
     }
 }
 

@@ -84,7 +84,7 @@ impl ServiceTest {
             // Shrinking may remove the last client. A service that refuses everything would then
             // pass.
             plan.final_phase.serve = true;
-            let needs_process = plan.settings().get(PROCESS_PER_RUN.name) == Some(&1);
+            let needs_process = plan.settings.get(PROCESS_PER_RUN.name) == Some(&1);
             plan.unset(PROCESS_PER_RUN.name);
             let run = self.runs(needs_process)?.run(&plan, Detail::Report)?;
             run.story.map_or(Ok(String::new()), Err)
@@ -166,7 +166,8 @@ impl ServiceTest {
             }
             if failure.is_some() {
                 if bug.is_some() {
-                    let control = runs.run(&Plan { bug: None, ..plan.clone() }, Detail::Summary)?;
+                    let control =
+                        runs.run(&plan.clone().with(|it| it.bug = None), Detail::Summary)?;
                     if let Some(it) = control.summary.violation {
                         return Err(format!("{name} also fails without the bug: {}", it.detail));
                     }

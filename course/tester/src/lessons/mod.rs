@@ -74,8 +74,8 @@ fn renamed_in(part: &str) -> &'static [(&'static str, &'static CheckInfo)] {
 
 fn taught(part: &str, mut found: Violation) -> Violation {
     if let Some((_, shown)) = renamed_in(part).iter().find(|(name, _)| *name == found.check) {
-        let Violation { detail, event, at, .. } = found;
-        found = Violation { detail, event, at, ..without_detail(shown) };
+        let Violation { detail, event, at, facts, .. } = found;
+        found = Violation { detail, event, at, facts, ..without_detail(shown) };
     }
     let mut advice = Vec::new();
     for lesson in lessons_of(part, &found) {
@@ -107,7 +107,6 @@ fn lessons_of(part: &str, found: &Violation) -> Vec<&'static Lesson> {
 }
 
 /// If a violation is about a key, adds its shard, so that the key events can follow the shard.
-#[doc(hidden)]
 pub fn name_shard(found: &mut Violation, shard_of: fn(&str) -> usize) {
     let (first, rest) =
         found.detail.split_at(found.detail.find('\n').unwrap_or(found.detail.len()));

@@ -1,15 +1,14 @@
 //! What a check is, and what it reports. No check is implemented here.
 
 mod fact_kind;
-mod moved_files;
 mod names;
-#[doc(hidden)]
 pub mod signature;
 
 pub use fact_kind::FactKind;
 pub(crate) use names::NEED_DISKS;
 pub use names::{ALWAYS_ENABLED, CHECK_NAMES};
 
+use labrpc::NodeId;
 use labrpc::sim::EventTime;
 use serde::{Deserialize, Serialize};
 
@@ -86,6 +85,31 @@ pub struct Violation {
     pub event: u64,
     /// The virtual time of that event, in nanoseconds.
     pub at: u64,
+    /// What programs need to know about it, so that they do not have to read `detail`.
+    #[serde(default, skip_serializing_if = "ViolationFacts::is_empty")]
+    pub facts: ViolationFacts,
+}
+
+/// The facts that tell the violations of one check apart. Each is absent unless it is known.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct ViolationFacts {
+    /// The node that panicked.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub node: Option<NodeId>,
+    /// Where Rust code panicked, as `FILE:LINE:COLUMN`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub place: Option<String>,
+    /// What held the system up, if the violation is a timeout.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub obstacle: Option<String>,
+}
+
+impl ViolationFacts {
+    fn is_empty(&self) -> bool {
+        *self == ViolationFacts::default()
+    }
 }
 
 impl Violation {
@@ -99,11 +123,11 @@ impl Violation {
             detail,
             event: stamp.nth,
             at: stamp.at.nanos(),
+            facts: ViolationFacts::default(),
         }
     }
 
     /// Replaces the lesson of the check with that of one cause, if the cause is known.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_lesson(self, lesson: Option<&str>) -> Violation {
         Violation { lesson: lesson.map_or(self.lesson, String::from), ..self }

@@ -1,11 +1,9 @@
 //! Building plans: what the scenarios of all suites share.
 
-use crate::RunSpec;
 use crate::kit::Requirement;
 use crate::plan::{Client, Knobs, MessageClass, Op, Plan, Selector};
-use crate::system::front_end::front_end;
 use crate::system::ring::{RingCapabilities, RingSystem};
-use crate::system::{Capabilities, Dialect, SystemUnderTest};
+use crate::system::{Capabilities, Dialect, System};
 use labrpc::Rng;
 use labrpc::sim::{DurationRange, NetConditions, SimDuration};
 use std::sync::Arc;
@@ -20,7 +18,7 @@ const CLIENT_PAUSE: SimDuration = SimDuration::millis(60);
 pub struct PlanBuilder {
     /// Name of the scenario.
     name: &'static str,
-    #[doc(hidden)]
+    /// The seed of the plan.
     pub seed: u64,
     /// Random number generator of this scenario and seed.
     pub rng: Rng,
@@ -34,24 +32,18 @@ pub struct PlanBuilder {
     knows_requests: bool,
     settings: Vec<&'static str>,
     /// Whether plans may contain a [`crate::PlannedCall`].
-    #[doc(hidden)]
     pub has_extended_ops: bool,
     classes: Vec<MessageClass>,
     /// The system, if it is a ring. Its scenarios need to know the homes of a key.
     pub ring: Option<Arc<dyn RingSystem>>,
-    #[doc(hidden)]
+    /// What the system supports, if it is a ring.
     pub ring_abilities: RingCapabilities,
     /// Whether the system is a key/value store on Raft, with or without shards.
-    #[doc(hidden)]
     pub is_store: bool,
-    #[doc(hidden)]
+    /// How a swarm chooses its focus.
     pub focus: FocusChoice,
     /// A focus has completed the plan, so the plan gets no other faults.
-    #[doc(hidden)]
     pub is_focused: bool,
-    /// What the run has besides the plan that the scenario returns.
-    #[doc(hidden)]
-    pub spec: RunSpec,
 }
 
 /// How a swarm chooses its focus.
@@ -65,8 +57,7 @@ pub enum FocusChoice {
 
 impl PlanBuilder {
     /// A builder for one scenario and seed.
-    pub fn new(name: &'static str, seed: u64, system: &dyn SystemUnderTest) -> PlanBuilder {
-        let front_end = front_end(system);
+    pub fn new(name: &'static str, seed: u64, system: &System) -> PlanBuilder {
         let options = system.options();
         PlanBuilder {
             name,
@@ -82,12 +73,11 @@ impl PlanBuilder {
                 .collect(),
             settings: options.supported_settings,
             has_extended_ops: system.as_kv().is_some_and(|kv| kv.has_extended_ops()),
-            ring: front_end.key_placement(),
-            ring_abilities: front_end.ring_capabilities(),
+            ring: system.ring().cloned(),
+            ring_abilities: system.ring().map(|_| options.ring_capabilities).unwrap_or_default(),
             is_store: system.as_kv().is_some(),
             focus: FocusChoice::BySeed,
             is_focused: false,
-            spec: RunSpec::default(),
         }
     }
 
@@ -198,7 +188,6 @@ impl PlanBuilder {
     }
 
     /// A plan for a key/value cluster with sampled knobs.
-    #[doc(hidden)]
     pub fn kv_plan(&mut self, servers: u32) -> Plan {
         let mut plan = self.plan_with_knobs(servers);
         // The service has its own state, and decides when to take a snapshot.
@@ -215,7 +204,6 @@ impl PlanBuilder {
     }
 
     /// Draws times within the duration, separated by pauses from this range.
-    #[doc(hidden)]
     pub fn times(&mut self, duration: SimDuration, pause: DurationRange) -> Vec<SimDuration> {
         let end = duration.0.as_micros() as u64;
         let least = pause.min.0.as_micros() as u64;

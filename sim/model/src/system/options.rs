@@ -45,12 +45,9 @@ pub struct SystemOptions {
     /// faster. Leave it off if the system uses `rand::thread_rng`, because that generator takes a
     /// new seed after `fork(2)`.
     pub survives_fork: bool,
-    /// If set, generated plans use this file system, and each of them draws how much unsynced data
-    /// survives a power failure. Saved plans are not affected.
-    #[doc(hidden)]
+    /// The file system of the nodes' disks, for programs that use paths. Each plan then draws how
+    /// much unsynced data survives a power failure. `None` gives one flat directory.
     pub file_system: Option<FileSystem>,
-    /// The checks to skip, if they differ from those that `reads_disks` implies.
-    pub(crate) skipped_checks: Option<Vec<&'static str>>,
 }
 
 impl Default for SystemOptions {
@@ -66,19 +63,13 @@ impl Default for SystemOptions {
             has_short_steps: false,
             survives_fork: false,
             file_system: None,
-            skipped_checks: None,
         }
     }
 }
 
 impl SystemOptions {
     /// The checks that a run skips and reports as not checked.
-    #[doc(hidden)]
     pub fn inapplicable_checks(&self) -> Vec<&'static str> {
-        match &self.skipped_checks {
-            Some(checks) => checks.clone(),
-            None if self.reads_disks => Vec::new(),
-            None => NEED_DISKS.to_vec(),
-        }
+        if self.reads_disks { Vec::new() } else { NEED_DISKS.to_vec() }
     }
 }

@@ -13,7 +13,6 @@ use std::collections::{BTreeMap, BTreeSet};
 /// What clients had seen of each store when a procedure began.
 pub struct ProcedureStart(BTreeMap<StoreId, StorePoint>);
 
-#[doc(hidden)]
 impl Oracles {
     /// The shards that some group serves now.
     pub fn served_shards(&self) -> BTreeSet<u32> {
@@ -25,6 +24,7 @@ impl Oracles {
         served.collect()
     }
 
+    /// Notes that an operator begins a procedure, and returns what is acknowledged by then.
     pub fn procedure_began(&mut self, procedure: &ClusterProcedure) -> ProcedureStart {
         if *procedure == ClusterProcedure::Restore {
             self.expiry.first_restore.get_or_insert(self.stamp.at);

@@ -21,7 +21,6 @@ use history::{Call, Key, escaped};
 use labrpc::sim::{EventTime, NodeSet, Packet, View};
 use labrpc::{Index, NodeId, ShardChange, Time};
 use sim_check::lin::Execution;
-use sim_model::RunSpec;
 use sim_model::checks::{CheckInfo, Needs, Violation};
 use sim_model::plan::{Client, KvOp, Plan};
 use sim_model::system::SystemUnderTest;
@@ -77,7 +76,6 @@ impl Traffic {
 }
 
 /// The oracles of all groups, and the checks that cover all groups together.
-#[doc(hidden)]
 pub struct Oracles {
     groups: Vec<Oracle>,
     traffic: Traffic,
@@ -102,12 +100,6 @@ pub struct Oracles {
 impl Oracles {
     /// Creates the oracles for one run of `system`.
     pub fn new(plan: &Plan, system: &Arc<dyn SystemUnderTest>) -> Oracles {
-        Oracles::of(&plan.into(), system)
-    }
-
-    #[doc(hidden)]
-    pub fn of(spec: &RunSpec, system: &Arc<dyn SystemUnderTest>) -> Oracles {
-        let plan = &*spec.plan;
         let exposes_log = system.as_kv().is_some_and(|kv| kv.exposes_log());
         let has_clients = system.as_kv().is_some() && plan.clients.iter().any(Client::is_kv);
         let service = system.clone();
@@ -125,7 +117,7 @@ impl Oracles {
             stale_reads: StaleReads::default(),
             expiry: ExpiryBounds::default(),
             watchers: Watchers::default(),
-            tuning: spec.tuning(&[]),
+            tuning: plan.tuning(&[]),
             undecoded: if has_clients && !exposes_log {
                 checks_of_decoded_logs(plan)
             } else {
@@ -310,7 +302,6 @@ impl Oracles {
     }
 
     /// Records that this operation is the `nth` of a batch with a log entry, from 0.
-    #[doc(hidden)]
     pub fn operation_batched(&mut self, client: u32, nth: usize) {
         if let Some(replies) = &mut self.replies {
             replies.batched.insert(client, nth);
@@ -406,7 +397,6 @@ impl Oracles {
     }
 
     /// The marks that any group has reached since the last call.
-    #[doc(hidden)]
     #[inline(always)]
     pub fn take_new_marks(&mut self) -> MarkSet {
         if !std::mem::take(&mut self.has_new_marks) {

@@ -3,7 +3,7 @@
 use super::operation::{GET, MethodCall, PUT};
 use super::workload::ServerWorkload;
 use labrpc::Rng;
-use labrpc::settings::{CONNECTION_RESETS, LINUX_TCP, NAME_FAILURES};
+use labrpc::settings::{CONNECTION_RESETS, NAME_FAILURES};
 use labrpc::sim::{DurationRange, RunLimits, SimDuration};
 use serde::Deserialize;
 use sim_model::kit::Scenario;
@@ -60,7 +60,6 @@ pub fn draw(load: &ServerWorkload, scenario: &str, seed: u64) -> Plan {
     plan.final_phase.within = SimDuration::secs(1_800);
     plan.limits =
         RunLimits { time: SimDuration::secs(3_600), events_per_ms: 100_000, ..plan.limits };
-    plan.set(LINUX_TCP.name, 1);
     // With a slower sync, more crashes interrupt one.
     plan.disk.sync = DurationRange::millis(1, *rng.pick(&[2, 5, 10]));
     if !load.strict_disk {
@@ -129,9 +128,7 @@ pub(crate) fn is_undisturbed(load: &ServerWorkload, plan: &Plan) -> bool {
 pub(crate) fn has_no_faults(load: &ServerWorkload, plan: &Plan) -> bool {
     let drawn = draw(load, NO_FAULTS, plan.seed);
     (&plan.script, &plan.faults) == (&drawn.script, &drawn.faults)
-        && [CONNECTION_RESETS, NAME_FAILURES]
-            .iter()
-            .all(|it| !plan.settings().contains_key(it.name))
+        && [CONNECTION_RESETS, NAME_FAILURES].iter().all(|it| !plan.settings.contains_key(it.name))
 }
 
 /// A swarm leaves some operations out and favours others, since some bugs need long series of few.

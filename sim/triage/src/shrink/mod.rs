@@ -15,13 +15,12 @@ mod times;
 
 pub use fairness::FairnessGuard;
 pub use runner::{Executor, Options, Runner, ShrinkError, in_this_process};
-pub use search::{Tester, shrink, shrink_spec};
+pub use search::{Tester, shrink};
 
 use sim_model::plan::{Plan, Step};
 use std::fmt;
 
 /// The size of a plan.
-#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Size {
     /// Faults at fixed times.

@@ -16,8 +16,8 @@ macro_rules! kinds {
             )+
         }
 
-        #[doc(hidden)]
         impl FaultKind {
+            /// All kinds of faults.
             pub const ALL: &[FaultKind] = &[$(FaultKind::$kind),+];
 
             /// Its name in configuration files, and that of the scenario with only this kind.
@@ -27,6 +27,7 @@ macro_rules! kinds {
                 }
             }
 
+            /// One sentence that describes it.
             pub const fn about(self) -> &'static str {
                 match self {
                     $(FaultKind::$kind => $about,)+
@@ -56,7 +57,6 @@ kinds! {
     LostDisks = "lost-disks", "Restart one server with an empty disk.";
 }
 
-#[doc(hidden)]
 impl FaultKind {
     /// What a program is assumed to survive unless it says otherwise. The other kinds take
     /// redundant copies or service discovery, so most correct programs would fail.
@@ -64,6 +64,7 @@ impl FaultKind {
         Self::all_except(&[Self::AddressChanges, Self::Corruption, Self::LostDisks])
     }
 
+    /// The kinds that remain if a program does not survive the `excluded` ones.
     pub fn all_except(excluded: &[FaultKind]) -> Vec<FaultKind> {
         Self::ALL.iter().copied().filter(|kind| !kind.is_excluded_by(excluded)).collect()
     }
