@@ -60,7 +60,7 @@ fn execute_in_laboratory(matches: &clap::ArgMatches) -> Option<ExitCode> {
         .find_map(|it| it(matches))
         .or_else(|| {
             let labs = shardlab::suites::all();
-            let suites = [&labs[..], &course::all_reference_suites()].concat();
+            let suites = [&labs[..], &course::reference_suites()].concat();
             sim::cli::execute(&suites, matches)
         })
 }

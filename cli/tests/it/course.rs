@@ -10,7 +10,7 @@ fn the_course_map_has_every_test_and_names_only_existing_scenarios() {
     let mapped: BTreeSet<&str> =
         rows.filter_map(|row| row.split(" | ").last()?.split('`').nth(1)).collect();
     // Part 5D has no tests in the course.
-    let current = ::course::all_reference_suites().into_iter().filter(|suite| suite.name != "5D");
+    let current = ::course::reference_suites().into_iter().filter(|suite| suite.name != "5D");
     let current = current.flat_map(|suite| suite.scenarios).map(|scenario| scenario.name);
     let older = sim::scenario::older_parts().into_iter().flat_map(|(_, names)| names);
     assert_eq!(mapped, current.chain(older).collect());

@@ -196,7 +196,7 @@ fn every_regression_plan_has_a_proof() {
 }
 
 fn scenarios() -> Vec<(Arc<Suite>, Scenario)> {
-    let suites = shardlab::suites::all().into_iter().chain(course::all_reference_suites());
+    let suites = shardlab::suites::all().into_iter().chain(course::reference_suites());
     let of = |suite: Arc<Suite>| {
         suite.scenarios.clone().into_iter().map(move |scenario| (suite.clone(), scenario))
     };

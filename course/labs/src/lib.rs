@@ -28,7 +28,7 @@ pub mod txn;
 pub use bytes::Bytes;
 pub use env::{CallGate, Env, Rpc, RunSettings};
 pub use labrpc::{Index, Kind, NodeId, Rng, Term, Time};
-pub use submission::{FullSubmission, PlantedBug, Submission};
+pub use submission::{PlantedBug, Submission};
 
 /// Lets you write the methods of a trait as `async fn`.
 ///

@@ -15,14 +15,21 @@ use futures::future::{self, BoxFuture};
 use labrpc::{NodeId, lock};
 use std::sync::{Arc, Mutex};
 
+/// Starts a coordinator, and returns its `is_done`.
+type StartCoordinator = fn(Env, Vec<String>, usize) -> Box<dyn Fn() -> bool + Send>;
+type RunWorker = fn(Env, NodeId, SharedFiles, Application) -> BoxFuture<'static, ()>;
 type NewLock = fn(Env, Box<dyn KvClerk>, String) -> Box<dyn Lock>;
 type NewRsm = fn(Env, RaftLink, Box<dyn StateMachine>) -> Arc<dyn Rsm>;
 type NewController = fn(Env, Box<dyn KvClerk>, ConnectGroup) -> Box<dyn ShardController>;
 type NewShardedClerk = fn(Env, Box<dyn ShardController>, ConnectGroup) -> Box<dyn KvClerk>;
 
-/// The implementations of labs 2 to 5. Those that are not set report *not written yet*.
+/// The implementations of the labs. Those that are not set report *not written yet*.
 #[derive(Clone, Copy)]
 pub struct Submission {
+    /// See [`Coordinator::new`].
+    pub start_coordinator: StartCoordinator,
+    /// See [`Worker::run`].
+    pub run_worker: RunWorker,
     /// See [`SingleKv::serve`].
     pub serve_single_kv: fn(Env),
     /// See [`SingleKv::clerk`].
@@ -54,7 +61,6 @@ pub struct Submission {
     /// See [`TxnStore::clerk`].
     pub txn_clerk: fn(Env, TxnGroups) -> Box<dyn TxnClerk>,
     /// The bugs that can be planted, in one list for each lab.
-    #[doc(hidden)]
     pub bugs: &'static [&'static [PlantedBug]],
 }
 
@@ -76,6 +82,8 @@ pub struct PlantedBug {
 impl Submission {
     /// A submission in which nothing is written.
     pub const EMPTY: Submission = Submission {
+        start_coordinator: |_, _, _| crate::unfinished!("1"),
+        run_worker: |_, _, _, _| crate::unfinished!("1"),
         serve_single_kv: |_| crate::unfinished!("2"),
         single_kv_clerk: |_, _| crate::unfinished!("2"),
         new_lock: |_, _, _| crate::unfinished!("2"),
@@ -93,6 +101,12 @@ impl Submission {
         txn_clerk: |_, _| crate::unfinished!("5D"),
         bugs: &[],
     };
+
+    /// Sets the coordinator and the worker of lab 1.
+    pub fn with_map_reduce<C: Coordinator, W: Worker>(self) -> Submission {
+        let run_worker: RunWorker = |env, to, files, app| Box::pin(W::run(env, to, files, app));
+        Submission { start_coordinator: start_coordinator::<C>, run_worker, ..self }
+    }
 
     /// Sets the key/value service of lab 2.
     pub fn with_single_kv<K: SingleKv>(self) -> Submission {
@@ -143,50 +157,6 @@ impl Submission {
     /// Sets the store with transactions of part 5D.
     pub fn with_txn_store<S: TxnStore>(self) -> Submission {
         Submission { serve_txn_store: S::serve, txn_clerk: S::clerk, ..self }
-    }
-}
-
-/// Starts a coordinator, and returns its `is_done`.
-type StartCoordinator = fn(Env, Vec<String>, usize) -> Box<dyn Fn() -> bool + Send>;
-type RunWorker = fn(Env, NodeId, SharedFiles, Application) -> BoxFuture<'static, ()>;
-
-/// A [`Submission`] together with lab 1, for which that type has no fields.
-#[derive(Clone, Copy)]
-#[non_exhaustive]
-pub struct FullSubmission {
-    /// Labs 2 to 5.
-    pub later_labs: Submission,
-    #[doc(hidden)]
-    pub start_coordinator: StartCoordinator,
-    #[doc(hidden)]
-    pub run_worker: RunWorker,
-    /// The bugs that can be planted in lab 1.
-    #[doc(hidden)]
-    pub bugs: &'static [PlantedBug],
-}
-
-/// Lab 1 reports *not written yet*.
-impl From<Submission> for FullSubmission {
-    fn from(later_labs: Submission) -> FullSubmission {
-        FullSubmission {
-            later_labs,
-            start_coordinator: |_, _, _| crate::unfinished!("1"),
-            run_worker: |_, _, _, _| crate::unfinished!("1"),
-            bugs: &[],
-        }
-    }
-}
-
-impl FullSubmission {
-    /// Sets the coordinator and the worker of lab 1.
-    pub fn with_map_reduce<C: Coordinator, W: Worker>(self) -> FullSubmission {
-        let run_worker: RunWorker = |env, to, files, app| Box::pin(W::run(env, to, files, app));
-        FullSubmission { start_coordinator: start_coordinator::<C>, run_worker, ..self }
-    }
-
-    #[doc(hidden)]
-    pub fn with_bugs(self, bugs: &'static [PlantedBug]) -> FullSubmission {
-        FullSubmission { bugs, ..self }
     }
 }
 

@@ -9,7 +9,6 @@ pub mod kvraft;
 pub mod kvsrv;
 pub mod leases;
 pub mod lock;
-#[doc(hidden)]
 pub mod mapreduce;
 pub mod raft;
 pub mod rsm;
@@ -18,21 +17,14 @@ pub mod shardgrp;
 pub mod shardkv;
 pub mod txn;
 
-use shardlab_labs::{FullSubmission, Submission};
+use shardlab_labs::Submission;
 
 /// The implementations that the tester runs.
-pub fn full_submission() -> FullSubmission {
-    let labs = FullSubmission::from(submission());
-    //~ bug
-    let labs = labs.with_bugs(bugs::OF_MAP_REDUCE);
-    labs.with_map_reduce::<mapreduce::JobCoordinator, mapreduce::JobWorker>()
-}
-
-/// The implementations of labs 2 to 5.
 pub fn submission() -> Submission {
     let labs = Submission::EMPTY;
     //~ bug
     let labs = Submission { bugs: bugs::ALL, ..labs };
+    let labs = labs.with_map_reduce::<mapreduce::JobCoordinator, mapreduce::JobWorker>();
     let labs = labs.with_single_kv::<kvsrv::SingleServer>().with_lock::<lock::KvLock>();
     let labs = labs.with_rsm::<rsm::ReplicatedStateMachine>();
     let labs = labs.with_replicated_kv::<kvraft::ReplicatedServer>();

@@ -1,5 +1,5 @@
 //! The command line of a student, with the reference solution. It builds faster than `shardlab`.
 
 fn main() -> std::process::ExitCode {
-    tester::full_main(solution::full_submission(), &[])
+    tester::main(solution::submission())
 }

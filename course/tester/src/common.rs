@@ -46,7 +46,7 @@ impl PartUnderTest {
     }
 }
 
-pub fn bug_info(bug: &PlantedBug) -> BugInfo {
+fn bug_info(bug: &PlantedBug) -> BugInfo {
     let directed = Some((bug.scenario, bug.check));
     BugInfo { name: bug.name, about: bug.about, directed, classification: None }
 }

@@ -44,7 +44,7 @@ pub use services::{
 pub use shard::{CONFIG_STORE, FIRST_GROUP, KEY_GROUP, TESTS as SHARDED_TESTS, ops::ShardOp};
 pub use sim::serializability;
 
-use shardlab_labs::{FullSubmission, Submission};
+use shardlab_labs::Submission;
 use sim::scenario::Suite;
 use std::process::ExitCode;
 
@@ -55,13 +55,7 @@ pub struct CoursePart {
     pub name: &'static str,
     /// What students build.
     pub title: &'static str,
-    suite: SuiteMaker,
-}
-
-#[derive(Clone, Copy)]
-enum SuiteMaker {
-    MapReduce,
-    Later(fn(&'static str, Submission) -> Suite),
+    suite: fn(&'static str, Submission) -> Suite,
 }
 
 const fn part(
@@ -69,34 +63,19 @@ const fn part(
     title: &'static str,
     suite: fn(&'static str, Submission) -> Suite,
 ) -> CoursePart {
-    CoursePart { name, title, suite: SuiteMaker::Later(suite) }
+    CoursePart { name, title, suite }
 }
 
 impl CoursePart {
     /// The tests of this part for a submission. The suite has the name of the part.
     pub fn suite(&self, submission: Submission) -> Suite {
-        self.suite_for(submission.into())
-    }
-
-    /// Like [`suite`](Self::suite), for a submission that may have lab 1.
-    pub fn suite_for(&self, submission: FullSubmission) -> Suite {
-        match self.suite {
-            SuiteMaker::MapReduce => mapreduce::suite(self.name, submission),
-            SuiteMaker::Later(suite) => suite(self.name, submission.later_labs),
-        }
+        (self.suite)(self.name, submission)
     }
 }
 
-const MAP_REDUCE: CoursePart =
-    CoursePart { name: "1", title: "MapReduce", suite: SuiteMaker::MapReduce };
-
-/// All parts, in the order of the course: lab 1, and then [`PARTS`].
-pub fn all_parts() -> impl Iterator<Item = &'static CoursePart> {
-    std::iter::once(&MAP_REDUCE).chain(PARTS)
-}
-
-/// The parts of labs 2 to 5, which a [`Submission`] implements.
+/// All parts, in the order of the course.
 pub const PARTS: &[CoursePart] = &[
+    part("1", "MapReduce", mapreduce::suite),
     part("2", "Key/value server and lock", kvsrv::suite),
     part("3A", "Raft: leader election", raft::suite),
     part("3B", "Raft: log replication", raft::suite),
@@ -116,40 +95,21 @@ pub fn suites(submission: Submission) -> Vec<Suite> {
     PARTS.iter().map(|part| part.suite(submission)).collect()
 }
 
-/// The suites of [`all_parts`].
-pub fn all_suites(submission: FullSubmission) -> Vec<Suite> {
-    all_parts().map(|part| part.suite_for(submission)).collect()
-}
-
 /// The command line of a student: `run 3A`, `replay`, `view` and the other commands of the
 /// laboratory.
 pub fn main(submission: Submission) -> ExitCode {
-    plain_main(&|| suites(submission))
+    if std::env::args_os().nth(1).is_some_and(|first| first == worker::ARGUMENT) {
+        return worker::main(&|| suites(submission));
+    }
+    sim::cli::main(&suites(submission))
 }
 
 /// Like [`main`], but applies the grader's rules to the source, and `run` repeats its first seed.
 /// `sources` has the name and the text of each file of the submission.
 pub fn main_with_sources(submission: Submission, sources: &[(&str, &str)]) -> ExitCode {
-    checking_main(&|| suites(submission), sources)
-}
-
-/// The same commands with lab 1: [`main_with_sources`] if there are sources, and else [`main`].
-pub fn full_main(submission: FullSubmission, sources: &[(&str, &str)]) -> ExitCode {
-    let suites = || all_suites(submission);
-    if sources.is_empty() { plain_main(&suites) } else { checking_main(&suites, sources) }
-}
-
-fn plain_main(suites: &dyn Fn() -> Vec<Suite>) -> ExitCode {
-    if std::env::args_os().nth(1).is_some_and(|first| first == worker::ARGUMENT) {
-        return worker::main(suites);
-    }
-    sim::cli::main(&suites())
-}
-
-fn checking_main(suites: &dyn Fn() -> Vec<Suite>, sources: &[(&str, &str)]) -> ExitCode {
     let first = std::env::args_os().nth(1).unwrap_or_default();
     if first == sim::campaign::WORKER || first == worker::ARGUMENT {
-        return plain_main(suites);
+        return main(submission);
     }
     if let Err(refusal) = sources.iter().try_for_each(|(name, text)| scan::check(name, text)) {
         userio::errln!("error: the grader would refuse this submission: {refusal}");
@@ -157,7 +117,7 @@ fn checking_main(suites: &dyn Fn() -> Vec<Suite>, sources: &[(&str, &str)]) -> E
     }
     let repeating = sim::cli::command_named_by_file()
         .mut_subcommand("run", |run| run.mut_arg("repeat_seeds", |it| it.default_value("1")));
-    let code = sim::cli::execute(&suites(), &sim::cli::parse(repeating))
+    let code = sim::cli::execute(&suites(submission), &sim::cli::parse(repeating))
         .expect("the program has only the laboratory's commands");
     if first != "run" && first != "hunt" {
         return code;

@@ -57,8 +57,8 @@ pub fn execute(matches: &ArgMatches) -> Option<ExitCode> {
 }
 
 fn list_parts() -> u8 {
-    for part in tester::all_parts() {
-        let tests = part.suite_for(solution::full_submission()).scenarios.len();
+    for part in tester::PARTS {
+        let tests = part.suite(solution::submission()).scenarios.len();
         userio::outln!("{:<3} {tests:>2} tests  {}", part.name, part.title);
     }
     sim::cli::OK

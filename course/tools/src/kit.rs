@@ -23,9 +23,7 @@ pub const KIT_VARIABLE: &str = "SHARDLAB_KIT";
 /// and features in a checkout. With those of an earlier build, the kit compiles no library again.
 pub const BUILD_VARIABLE: &str = "SHARDLAB_KIT_BUILD";
 
-const MAIN: &str = "tester::main(solution::submission())";
-/// For a solution that has lab 1.
-const FULL_MAIN: &str = "tester::full_main(solution::full_submission(), &[])";
+const MAIN: &str = "fn main() -> std::process::ExitCode { tester::main(solution::submission()) }\n";
 
 /// The limits of the compiler: 120 s of CPU, 6 GiB of address space, and files of at most 512 MiB.
 /// macOS has no limit on the address space. The limit on CPU is soft, so that its signal differs
@@ -186,10 +184,7 @@ impl Kit {
         for (name, text) in files {
             fs::write(sources.join(name), text).map_err(broken)?;
         }
-        let is_full = files.get("lib.rs").is_some_and(|it| it.contains("fn full_submission("));
-        let call = if is_full { FULL_MAIN } else { MAIN };
-        let main = format!("fn main() -> std::process::ExitCode {{ {call} }}\n");
-        fs::write(out.join("main.rs"), main).map_err(broken)?;
+        fs::write(out.join("main.rs"), MAIN).map_err(broken)?;
 
         let facade =
             [self.library("shardlab_labs", "shardlab_labs")?, self.library("serde", "serde")?];

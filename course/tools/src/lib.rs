@@ -19,13 +19,7 @@ pub mod skeleton;
 
 pub use cli::{add_commands, execute};
 
-/// The suites of labs 2 to 5, for the reference solution.
+/// The suite of each part, for the reference solution.
 pub fn reference_suites() -> Vec<sim::scenario::Suite> {
     tester::suites(solution::submission())
-}
-
-/// The same, after that of lab 1.
-#[doc(hidden)]
-pub fn all_reference_suites() -> Vec<sim::scenario::Suite> {
-    tester::all_suites(solution::full_submission())
 }

@@ -3,6 +3,6 @@
 fn main() -> std::process::ExitCode {
     let matches = sim::cli::parse(course::add_commands(sim::cli::command_named_by_file()));
     course::execute(&matches)
-        .or_else(|| sim::cli::execute(&course::all_reference_suites(), &matches))
+        .or_else(|| sim::cli::execute(&course::reference_suites(), &matches))
         .expect("the program has no other commands")
 }

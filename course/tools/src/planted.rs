@@ -13,8 +13,7 @@ const HANG_AFTER: Duration = Duration::from_secs(60);
 
 /// All planted bugs, in the order of their parts.
 pub fn all_bugs() -> Vec<&'static PlantedBug> {
-    let labs = solution::full_submission();
-    let mut bugs = Vec::from_iter(labs.later_labs.bugs.iter().copied().flatten().chain(labs.bugs));
+    let mut bugs = Vec::from_iter(solution::submission().bugs.iter().copied().flatten());
     bugs.sort_by_key(|bug| bug.part);
     bugs
 }
@@ -26,9 +25,9 @@ pub fn bug_named(name: &str) -> Result<&'static PlantedBug, String> {
 
 /// The tests of a part, for the reference solution.
 pub fn reference_suite(part: &str) -> Result<Suite, String> {
-    let found = tester::all_parts().find(|it| it.name == part);
+    let found = tester::PARTS.iter().find(|it| it.name == part);
     let found = found.ok_or_else(|| format!("there is no part `{part}` (see `course parts`)"))?;
-    Ok(found.suite_for(solution::full_submission()))
+    Ok(found.suite(solution::submission()))
 }
 
 /// The check that a plan violates. A hung run is an error, because it depends on the machine.

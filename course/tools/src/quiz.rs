@@ -173,7 +173,7 @@ fn choices(
     // A rule of another lab is easy to rule out, and one of a later part is unknown. Such rules
     // only fill up.
     others.sort_by_key(|bug| (lab_of(bug.part) != lab_of(suite.name), bug.part > suite.name));
-    let known = checks_of(&crate::all_reference_suites());
+    let known = checks_of(&crate::reference_suites());
     let mut seen = BTreeSet::new();
     let ids = [right].into_iter().chain(others.iter().map(|bug| bug.check));
     let checks = ids.filter_map(|id| known.iter().copied().find(|check| check.id == id));

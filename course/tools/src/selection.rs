@@ -7,7 +7,7 @@ pub const ALL: &str = "all";
 
 /// The parts with these names. The number of a lab stands for all its parts.
 pub fn select_parts(names: &[String]) -> Result<BTreeSet<&'static str>, String> {
-    let all = || tester::all_parts().map(|part| part.name);
+    let all = || tester::PARTS.iter().map(|part| part.name);
     let mut parts = BTreeSet::new();
     for name in names {
         let matches =
@@ -29,6 +29,6 @@ pub fn lab_of(part: &str) -> &str {
 fn a_name_selects_a_part_a_lab_or_the_whole_course() {
     let selected =
         |names: &[&str]| select_parts(&Vec::from_iter(names.iter().map(|it| (*it).into())));
-    assert_eq!(selected(&["ALL"]), Ok(tester::all_parts().map(|part| part.name).collect()));
+    assert_eq!(selected(&["ALL"]), Ok(tester::PARTS.iter().map(|part| part.name).collect()));
     assert_eq!(selected(&["1", "3b", "4"]), Ok(BTreeSet::from(["1", "3B", "4A", "4B", "4C"])));
 }

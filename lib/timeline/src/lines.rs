@@ -162,7 +162,6 @@ pub fn read(files: &[(String, String)]) -> Result<(Timeline, Vec<String>), Event
     };
     let mut warnings = Vec::new();
     for (name, text) in files {
-        let text = text.trim_start_matches('\u{feff}');
         for (line, number) in text.lines().zip(1..) {
             match merger.add(line) {
                 Ok(true) => {}

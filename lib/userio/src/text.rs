@@ -98,7 +98,8 @@ fn exceeded(what: &str, limit: u64) -> io::Error {
     io::Error::new(ErrorKind::FileTooLarge, why)
 }
 
-fn not_text(line: usize) -> io::Error {
+/// The error for a line that is not text.
+pub fn not_text(line: usize) -> io::Error {
     let why = format!(
         "line {line} is not text in UTF-8, or in UTF-16 with a byte order mark; save the file as \
          UTF-8"

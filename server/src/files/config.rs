@@ -71,7 +71,7 @@ pub(crate) fn parse_toml_without<T: DeserializeOwned>(
 pub(crate) fn read_to_rewrite(path: &Path) -> std::io::Result<String> {
     let bytes = text::read_bytes(path, TextLimits::SMALL.file)?;
     match str::from_utf8(&bytes) {
-        Ok(text) if !text.contains('\0') && !text.contains("\n\u{feff}") => Ok(text.into()),
+        Ok(text) if !text.contains("\n\u{feff}") => Ok(text.into()),
         _ => text::decode(&bytes),
     }
 }

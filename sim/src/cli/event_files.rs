@@ -40,12 +40,16 @@ impl EventFiles {
 
     fn read(&mut self, name: &str) -> io::Result<String> {
         let mut all = String::new();
-        for line in text::open(expand(name), LIMITS)?.split(b'\n') {
+        for (number, line) in (1..).zip(text::open(expand(name), LIMITS)?.split(b'\n')) {
             let line = line?;
-            // A killed node can leave half a character.
-            let line = String::from_utf8_lossy(&line);
-            self.count(&line)?;
-            all.push_str(&line);
+            // A killed node can leave half a character, but only at the end of a line.
+            let mut chunks = line.utf8_chunks();
+            let line = chunks.next().map_or("", |chunk| chunk.valid());
+            if chunks.next().is_some() {
+                return Err(text::not_text(number));
+            }
+            self.count(line)?;
+            all.push_str(line);
             all.push('\n');
         }
         Ok(all)

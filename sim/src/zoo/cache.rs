@@ -108,7 +108,7 @@ fn key(cell: &Measurement) -> (String, String, Method) {
 /// The values in the lines of a file. Skips lines that do not parse. A missing file has no values.
 fn read<T: DeserializeOwned>(path: &Path) -> Result<Vec<T>> {
     let limits = userio::text::TextLimits::mib(8, 512);
-    let text = if path.exists() { userio::text::read(path, limits)? } else { String::new() };
+    let text = if path.exists() { userio::text::read_lossy(path, limits)? } else { String::new() };
     Ok(text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect())
 }
 

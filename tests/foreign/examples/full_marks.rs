@@ -25,11 +25,11 @@ fn main() -> ExitCode {
 fn grade(arguments: &[String]) -> Option<Result<String, String>> {
     let [solution, part, seeds] = arguments else { return None };
     let submission = match solution.as_str() {
-        "reference" => solution::full_submission(),
-        "second" => foreign_submission::submission().into(),
+        "reference" => solution::submission(),
+        "second" => foreign_submission::submission(),
         _ => return None,
     };
-    let suite = tester::all_parts().find(|it| it.name == part)?.suite_for(submission);
+    let suite = tester::PARTS.iter().find(|it| it.name == part)?.suite(submission);
     let (first, end) = seeds.split_once("..")?;
     limit(Resource::Core, 0);
     limit(Resource::Data, tester::worker::MEMORY_LIMIT);

@@ -14,8 +14,7 @@ const DIARY: &[(&str, &str)] = &[
 ];
 
 /// The ends of the paths of pages that describe formats. They may name a release by its commit.
-const FORMAT_PAGES: &[&str] =
-    &["upgrade.md", "-format.md", "tests/stored/README.md"];
+const FORMAT_PAGES: &[&str] = &["upgrade.md", "-format.md", "tests/stored/README.md"];
 
 /// A word in lower case and its line.
 type Word = (usize, String);

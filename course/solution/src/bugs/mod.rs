@@ -8,8 +8,9 @@ mod raft;
 mod shard;
 mod txn;
 
-pub(crate) use mapreduce::{BUGS as OF_MAP_REDUCE, skips_missing_files};
+pub(crate) use mapreduce::skips_missing_files;
 
 use shardlab_labs::PlantedBug;
 
-pub const ALL: &[&[PlantedBug]] = &[kvsrv::BUGS, raft::BUGS, kvraft::BUGS, shard::BUGS, txn::BUGS];
+pub const ALL: &[&[PlantedBug]] =
+    &[mapreduce::BUGS, kvsrv::BUGS, raft::BUGS, kvraft::BUGS, shard::BUGS, txn::BUGS];

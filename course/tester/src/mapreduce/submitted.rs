@@ -3,10 +3,10 @@
 use super::process::{JobProcess, ProcessEnd};
 use super::run::{JobLayout, JobProgram, JobPrograms};
 use super::{CHECKS, COORDINATOR, SCENARIOS};
-use crate::common::{PartUnderTest, bug_info};
+use crate::common::PartUnderTest;
 use futures::future;
 use shardlab_labs::mapreduce::{Application, SharedFiles};
-use shardlab_labs::{Env, FullSubmission};
+use shardlab_labs::{Env, Submission};
 use sim::oracle::CheckInfo;
 use sim::plan::Plan;
 use sim::scenario::Suite;
@@ -20,15 +20,14 @@ use std::time::Duration;
 /// How often the tester asks whether the job is done, and how long the coordinator stays then.
 const TICK: Duration = Duration::from_secs(1);
 
-pub(crate) fn suite(part: &'static str, submission: FullSubmission) -> Suite {
-    let under_test = PartUnderTest { part, submission: submission.later_labs };
-    Suite::of(System::BlackBox(Arc::new(SubmittedJob { under_test, submission })), SCENARIOS.iter())
+pub(crate) fn suite(part: &'static str, submission: Submission) -> Suite {
+    let under_test = PartUnderTest { part, submission };
+    Suite::of(System::BlackBox(Arc::new(SubmittedJob { under_test })), SCENARIOS.iter())
 }
 
 #[derive(Clone, Copy)]
 struct SubmittedJob {
     under_test: PartUnderTest,
-    submission: FullSubmission,
 }
 
 impl BlackBox for SubmittedJob {
@@ -63,7 +62,7 @@ impl BlackBox for SubmittedJob {
     }
 
     fn bugs(&self) -> Vec<BugInfo> {
-        self.submission.bugs.iter().map(bug_info).collect()
+        self.under_test.bugs()
     }
 }
 
@@ -100,7 +99,7 @@ impl SubmittedPrograms {
             process.env.disk().append(name, text.clone()).await.expect("the disk has no faults");
         }
         let inputs = process.inputs().iter().map(|it| it.0.clone()).collect();
-        let start = self.job.submission.start_coordinator;
+        let start = self.job.under_test.submission.start_coordinator;
         let is_done = start(env.clone(), inputs, process.reduce_tasks());
         while !is_done() {
             env.sleep(TICK).await;
@@ -117,6 +116,6 @@ impl SubmittedPrograms {
         }));
         let files = SharedFiles::new(&env, process.clone());
         let app = Application::new(env.clone(), process);
-        (self.job.submission.run_worker)(env, COORDINATOR, files, app).await;
+        (self.job.under_test.submission.run_worker)(env, COORDINATOR, files, app).await;
     }
 }

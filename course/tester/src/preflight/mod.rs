@@ -63,7 +63,7 @@ pub fn warnings(course: Option<&Path>, sources: &[(&str, &str)]) -> Vec<SourceWa
 fn changed_root(course: &Path, names: &NamesInUse) -> Option<SourceWarning> {
     let file = course.join("solution/src/lib.rs");
     let code = |text: &str| {
-        let lines = text.trim_start_matches('\u{feff}').lines();
+        let lines = text.lines();
         String::from_iter(
             lines.filter_map(|it| it.split("//").next()).flat_map(str::split_whitespace),
         )

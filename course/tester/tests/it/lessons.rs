@@ -81,7 +81,7 @@ impl UnknownTerms {
 #[test]
 fn each_check_that_can_fail_in_a_part_has_a_lesson_in_its_terms() {
     let mut unknown = UnknownTerms::default();
-    for suite in tester::all_suites(Submission::EMPTY.into()) {
+    for suite in tester::suites(Submission::EMPTY) {
         let (part, mut checks) = (suite.name, suite.own_checks());
         for check in sim::oracle::all_checks() {
             let is_in = |names: &str| names.split(' ').any(|name| name == check.id);
@@ -102,10 +102,10 @@ fn each_check_that_can_fail_in_a_part_has_a_lesson_in_its_terms() {
 
 #[test]
 fn the_report_and_the_events_of_each_planted_bug_use_the_terms_of_its_part() {
-    let labs = solution::full_submission();
-    let suites = tester::all_suites(labs);
+    let labs = solution::submission();
+    let suites = tester::suites(labs);
     let mut unknown = UnknownTerms::default();
-    for bug in labs.later_labs.bugs.iter().copied().flatten().chain(labs.bugs) {
+    for bug in labs.bugs.iter().copied().flatten() {
         let suite = suites.iter().find(|suite| suite.name == bug.part).unwrap();
         let plan = |seed| suite.plan(suite.scenario(bug.scenario).unwrap(), seed, Some(bug.name));
         let fails =
@@ -119,8 +119,7 @@ fn the_report_and_the_events_of_each_planted_bug_use_the_terms_of_its_part() {
 #[test]
 fn the_events_of_each_test_before_snapshots_use_the_terms_of_its_part() {
     let mut unknown = UnknownTerms::default();
-    for suite in tester::all_suites(solution::full_submission()).iter().filter(|it| it.name < "3D")
-    {
+    for suite in tester::suites(solution::submission()).iter().filter(|it| it.name < "3D") {
         for scenario in &suite.scenarios {
             unknown.read(suite.name, scenario.about);
             for seed in sim::testing::seeds_or(1) {
@@ -133,7 +132,7 @@ fn the_events_of_each_test_before_snapshots_use_the_terms_of_its_part() {
 
 #[test]
 fn keys_and_values_keep_their_words() {
-    let suite = tester::PARTS[0].suite(Submission::EMPTY);
+    let suite = tester::PARTS[1].suite(Submission::EMPTY);
     let reworded = |text: &str| suite.system.wording().unwrap().sentence(text.into());
     for value in ["kept on disk", "Term(3)", "scan ", r#"\"},{ vote reply"#, r"\\"] {
         let put = format!(r#"put "{value}" "{value}" if at v1"#);
@@ -189,7 +188,7 @@ impl Raft for BoastingRaft {
 
 #[test]
 fn a_check_of_the_disk_has_another_name_before_part_3c_and_both_names_disable_it() {
-    let suite = tester::PARTS[1].suite(Submission::EMPTY.with_raft::<BoastingRaft>());
+    let suite = tester::PARTS[2].suite(Submission::EMPTY.with_raft::<BoastingRaft>());
     let shown = "message-matches-state";
     let found_without = |check: &str| {
         let mut plan = suite.plan(&suite.scenarios[0], 0, None);

@@ -14,13 +14,13 @@ use sim::timeline::{Timeline, story};
 const DEFAULT_SEEDS: u64 = 25;
 
 fn suite() -> Suite {
-    tester::all_suites(solution::full_submission()).remove(0)
+    tester::suites(solution::submission()).remove(0)
 }
 
 /// The first run of the bug's scenario that fails its check.
 fn first_failure(name: &str) -> Timeline {
     let suite = suite();
-    let bug = solution::full_submission().bugs.iter().find(|it| it.name == name).unwrap();
+    let bug = solution::submission().bugs[0].iter().find(|it| it.name == name).unwrap();
     let scenario = suite.scenario(bug.scenario).unwrap();
     let run = |seed| {
         execute_plan(&suite.system, &suite.plan(scenario, seed, Some(name)), Record::Everything)
@@ -59,7 +59,7 @@ fn a_report_names_the_cause_of_each_mistake() {
         ["never-renames-output", "has not stored the result there", "to `mr-out-N`", "reduce \""],
         ["one-temporary-name", "panicked", "with a unique name", "opens `tmp` for writing"],
     ];
-    let planted = Vec::from_iter(solution::full_submission().bugs.iter().map(|it| it.name));
+    let planted = Vec::from_iter(solution::submission().bugs[0].iter().map(|it| it.name));
     assert_eq!(planted, expected.map(|it| it[0]));
     for [bug, detail, lesson, event] in expected {
         let run = first_failure(bug);

@@ -8,7 +8,7 @@ const SEEDS_TO_DETECT: u64 = 50;
 
 #[test]
 fn the_reference_solution_passes_every_test() {
-    for suite in tester::all_suites(solution::full_submission()) {
+    for suite in tester::suites(solution::submission()) {
         for scenario in &suite.scenarios {
             passes_for(&suite, scenario.name, seeds_or(3));
         }
@@ -17,8 +17,9 @@ fn the_reference_solution_passes_every_test() {
 
 #[test]
 fn each_planted_bug_fails_its_test_with_its_check() {
-    let suites = tester::all_suites(solution::full_submission());
-    for bug in solution::submission().bugs.iter().copied().flatten() {
+    let suites = tester::suites(solution::submission());
+    // `mapreduce.rs` tests the bugs of lab 1.
+    for bug in solution::submission().bugs.iter().copied().flatten().filter(|it| it.part != "1") {
         let suite = suites.iter().find(|suite| suite.name == bug.part).expect(bug.part);
         let scenario = suite.scenario(bug.scenario).expect(bug.scenario);
         let is_detected = |seed| {
@@ -32,7 +33,7 @@ fn each_planted_bug_fails_its_test_with_its_check() {
 
 #[test]
 fn each_plan_is_valid_and_survives_its_file() {
-    for suite in tester::all_suites(solution::full_submission()) {
+    for suite in tester::suites(solution::submission()) {
         for scenario in &suite.scenarios {
             assert!(scenario.name.starts_with(&format!("{}-", suite.name.to_lowercase())));
             let plan = suite.plan(scenario, 1, None);
@@ -44,7 +45,7 @@ fn each_plan_is_valid_and_survives_its_file() {
 
 #[test]
 fn an_empty_submission_fails_every_test_as_not_written() {
-    for suite in tester::all_suites(shardlab_labs::Submission::EMPTY.into()) {
+    for suite in tester::suites(shardlab_labs::Submission::EMPTY) {
         for scenario in &suite.scenarios {
             let plan = suite.plan(scenario, 0, None);
             let report = execute_plan(&suite.system, &plan, Record::Nothing);
@@ -57,7 +58,7 @@ fn an_empty_submission_fails_every_test_as_not_written() {
 /// The shrinker removes servers, so a correct Raft must pass with few of them.
 #[test]
 fn the_reference_raft_passes_with_one_and_with_two_servers() {
-    let suites = tester::all_suites(solution::full_submission());
+    let suites = tester::suites(solution::submission());
     for suite in suites.iter().filter(|suite| suite.name.starts_with('3')) {
         for servers in [1, 2] {
             let mut plan = sim::plan::Plan::new("custom", 0, servers);

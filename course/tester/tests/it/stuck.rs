@@ -15,7 +15,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 fn lab_2(serve_single_kv: fn(Env)) -> (System, Plan) {
-    let suite = tester::PARTS[0].suite(Submission { serve_single_kv, ..solution::submission() });
+    let suite = tester::PARTS[1].suite(Submission { serve_single_kv, ..solution::submission() });
     (suite.system.clone(), suite.plan(suite.scenario("2-reliable-put").unwrap(), 0, None))
 }
 

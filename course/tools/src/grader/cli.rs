@@ -112,7 +112,8 @@ fn parse_memory(text: &str) -> Result<u64, String> {
 impl RulesArgs {
     fn rules(&self) -> Result<GradingRules, String> {
         let names = select_parts(&self.part)?;
-        let parts = tester::all_parts().copied().filter(|part| names.contains(part.name)).collect();
+        let parts =
+            tester::PARTS.iter().copied().filter(|part| names.contains(part.name)).collect();
         let secret = GradingSecret::read(&self.secret)?;
         let hang_after = Duration::from_secs(self.hang_after);
         Ok(GradingRules { parts, secret, seeds: self.seeds, hang_after })

@@ -146,7 +146,7 @@ fn readme(
 ) -> Result<String, String> {
     let solution = solution_files(checkout)?;
     let mut rows = String::new();
-    for part in tester::all_parts().filter(|part| assigned.contains(part.name)) {
+    for part in tester::PARTS.iter().filter(|part| assigned.contains(part.name)) {
         let (name, title, chapter) = (part.name, part.title, part.name.to_lowercase());
         let marker = format!("//~ begin {name} ");
         let to_edit = solution.iter().filter(|(_, text)| text.contains(&marker));

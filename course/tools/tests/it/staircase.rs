@@ -10,7 +10,7 @@ use sim::runner::RunSummary;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
-use tester::{CoursePart, all_parts};
+use tester::{CoursePart, PARTS};
 
 /// Shorter lines, such as `Ok(())` or `return None;`, occur everywhere and give nothing away.
 const TELLING_LENGTH: usize = 30;
@@ -36,7 +36,7 @@ fn violation(program: &Path, test: &str, seed: usize) -> Option<Box<Violation>> 
 
 /// What is wrong with the solution that has the first `written` parts.
 fn problems_of_step(kit: &Kit, written: usize) -> Vec<String> {
-    let parts = Vec::from_iter(all_parts().copied());
+    let parts = PARTS.to_vec();
     let (earlier, later) = parts.split_at(written);
     let next = later.first();
     let files = cut_files(&reference(), |part| next.is_some_and(|next| part >= next.name));
@@ -46,8 +46,7 @@ fn problems_of_step(kit: &Kit, written: usize) -> Vec<String> {
         Err(why) => return vec![why.to_string()],
     };
     let failures = |parts: &[CoursePart]| {
-        let tests =
-            parts.iter().flat_map(|part| part.suite_for(solution::full_submission()).scenarios);
+        let tests = parts.iter().flat_map(|part| part.suite(solution::submission()).scenarios);
         Vec::from_iter(
             tests.filter_map(|it| Some((it.name, violation(&program, it.name, written)?))),
         )
@@ -67,8 +66,8 @@ fn problems_of_step(kit: &Kit, written: usize) -> Vec<String> {
 fn each_cut_passes_the_earlier_parts_and_fails_its_own_only_as_not_written() {
     let mut problems = Vec::new();
     // The last step is the whole solution without its planted bugs.
-    for written in 0..=all_parts().count() {
-        let step = all_parts().nth(written).map_or("the end", |part| part.name);
+    for written in 0..=PARTS.len() {
+        let step = PARTS.get(written).map_or("the end", |part| part.name);
         let found = problems_of_step(&KIT, written);
         problems.extend(found.iter().map(|problem| format!("cut at {step}: {problem}")));
     }
@@ -78,7 +77,7 @@ fn each_cut_passes_the_earlier_parts_and_fails_its_own_only_as_not_written() {
 #[test]
 fn restoring_a_cut_gives_the_same_bytes() {
     for (name, text) in reference() {
-        for part in all_parts() {
+        for part in PARTS {
             assert!(cut(&text, part.name).unwrap().restore() == text, "{name} at {}", part.name);
         }
     }
@@ -89,7 +88,7 @@ fn the_regions_name_exactly_the_parts_of_the_course() {
     let files = reference();
     let markers = files.values().flat_map(|text| text.split("//~ begin ").skip(1));
     let named = BTreeSet::from_iter(markers.filter_map(|marker| marker.split(' ').next()));
-    assert_eq!(named, all_parts().map(|part| part.name).collect());
+    assert_eq!(named, PARTS.iter().map(|part| part.name).collect());
 }
 
 /// The telling lines in the regions of the solution. Counts the markers itself, so that it shares

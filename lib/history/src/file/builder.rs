@@ -49,7 +49,8 @@ impl HistoryFile {
         let (mut entries, mut faults) = (entries()?, migrate::history::NamedFaults::default());
         while let Some((place, entry)) = entries.next_entry()? {
             version::check(&entry).map_err(|why| place.error(why))?;
-            faults.observe(&entry, version::of(&entry), |f| crate::parse::foreign_model(f).is_some());
+            faults
+                .observe(&entry, version::of(&entry), |f| crate::parse::foreign_model(f).is_some());
         }
         if faults.are_present() { read(true) } else { Err(error) }
     }

@@ -15,10 +15,10 @@ fn the_reference_solution_gets_full_credit_in_all_parts() {
     for (name, text) in solution(|_| false) {
         write(&dir.path().join("solution/src").join(name), &text);
     }
-    let parts = Vec::from_iter(tester::all_parts().map(|part| part.name));
+    let parts = Vec::from_iter(tester::PARTS.iter().map(|part| part.name));
     let rules = GradingRules { hang_after: Duration::from_secs(60), ..rules(&parts, SECRET, 1) };
     let grade = Grader::new(&KIT, rules).unwrap().grade(dir.path(), 2).unwrap();
-    let suites = course::all_reference_suites();
+    let suites = course::reference_suites();
     assert_eq!(grade.tests.len(), suites.iter().map(|suite| suite.scenarios.len()).sum::<usize>());
     assert_eq!(grade.notes, [""; 0]);
     assert_eq!(grade.tests.iter().find(|test| !test.has_passed()), None);

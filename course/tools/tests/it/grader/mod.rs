@@ -71,7 +71,7 @@ fn submission(raft: &str) -> TempDir {
 /// The limit for a hang is time on a core, and many times what a run of these parts needs.
 fn rules(parts: &[&str], secret: &str, seeds: u32) -> GradingRules {
     GradingRules {
-        parts: tester::all_parts().copied().filter(|part| parts.contains(&part.name)).collect(),
+        parts: tester::PARTS.iter().copied().filter(|part| parts.contains(&part.name)).collect(),
         secret: GradingSecret::new(secret.as_bytes()).unwrap(),
         seeds,
         hang_after: Duration::from_secs(1),
@@ -79,7 +79,7 @@ fn rules(parts: &[&str], secret: &str, seeds: u32) -> GradingRules {
 }
 
 fn tests_in(part: &str) -> usize {
-    course::all_reference_suites().iter().find(|suite| suite.name == part).unwrap().scenarios.len()
+    course::reference_suites().iter().find(|suite| suite.name == part).unwrap().scenarios.len()
 }
 
 fn full_marks(part: &str) -> u32 {
