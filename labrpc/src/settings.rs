@@ -20,14 +20,12 @@ pub struct Setting {
 
 impl Setting {
     /// The value, if the run has set it.
-    #[doc(hidden)]
     #[inline]
     pub fn get(&self, tuning: &Tuning) -> Option<u64> {
         tuning.get(self.name)
     }
 
     /// The limit `usual`, unless the run has set a lower one.
-    #[doc(hidden)]
     #[inline]
     pub fn limit<T: TryFrom<u64> + Ord + Copy>(&self, tuning: &Tuning, usual: T) -> T {
         tuning.limit(self.name, usual)
@@ -35,7 +33,6 @@ impl Setting {
 
     /// Whether to take a decision that is legal but rare. The value is its chance, in parts per
     /// million. Without a value, as on real nodes, the answer is always no.
-    #[doc(hidden)]
     #[inline]
     pub fn happens(&self, env: &Env) -> bool {
         self.get(&env.tuning()).is_some_and(|ppm| {
@@ -45,7 +42,7 @@ impl Setting {
     }
 }
 
-/// The values of [`FILE_SYSTEM`] that give a simulated disk real directories.
+/// What the directories of a simulated disk guarantee.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum FileSystem {
     /// Changes to names and sizes go through one journal, of which a power failure keeps a prefix.
@@ -54,14 +51,6 @@ pub enum FileSystem {
     /// A name is durable only after a sync of its directory, and unrelated changes survive a power
     /// failure independently.
     Posix = 2,
-}
-
-impl FileSystem {
-    /// The file system of a run, or `None` if each disk is one flat directory.
-    pub fn of(tuning: &Tuning) -> Option<FileSystem> {
-        let value = FILE_SYSTEM.get(tuning)?;
-        [FileSystem::Ext4, FileSystem::Posix].into_iter().find(|it| *it as u64 == value)
-    }
 }
 
 /// Declares a constant for each row, and the list of all.
@@ -102,8 +91,6 @@ settings! {
         "bytes in one segment of the disk engine, rounded up to a power of two";
     ENGINE_NODE_BYTES = "engine_node_bytes", 32..=1 << 10,
         "bytes in one node of the disk engine's index";
-    EARLIER_ENGINE_BOOTS = "earlier_engine_boots", 0..=100,
-        "the first boots of each server, in which its disk engine has the earlier format";
     STREAM_MARK_BYTES = "stream_mark_bytes", 1..=1 << 20,
         "distance between the known offsets of a stream";
     COPY_CHUNK_BYTES = "copy_chunk_bytes", 1..=1 << 20,
@@ -184,11 +171,9 @@ settings! {
         "1: no deleted value may return from one restored disk";
     LINK_QUEUE_BYTES = "link_queue_bytes", 1..=1 << 30,
         "a link with a `bandwidth` drops new messages while this many bytes wait";
-    LINUX_TCP = "linux_tcp", 0..=1,
-        "1: TCP connections have the timeouts and errors of Linux, and keep-alive only on request";
     CONNECTION_RESETS = "connection_resets", 0..=1_000_000,
         "share of the TCP segments with data that reset their connection during the workload, in \
-         ppm; implies `linux_tcp`";
+         ppm";
     NAME_FAILURES = "name_failures", 0..=1_000_000,
         "share of the lookups of another host's name that fail during the workload, in ppm";
     ADDRESS_CHANGES = "address_changes", 0..=1,
@@ -220,6 +205,4 @@ settings! {
         "1: `corrupt` also damages the engine of a server that is running";
     FAILED_SYNC_KEEPS_CACHE = "failed_sync_keeps_cache", 0..=1,
         "1: after a failed sync, reads still return the data that the disk has lost, as on Linux";
-    FILE_SYSTEM = "file_system", 0..=2,
-        "0: one flat directory; 1: directories as on ext4; 2: with only the guarantees of POSIX";
 }

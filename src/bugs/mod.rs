@@ -95,8 +95,7 @@ impl Bug {
 
     /// Whether the bug is in the client that a command or a gateway uses, and not in a server.
     pub fn is_of_client_procedures(self) -> bool {
-        ![Bug::EarlierReplyCountsAsAlive, Bug::RolloutSkipsSilentNode].contains(&self)
-            && procedures::ROWS.iter().any(|row| row.bug == self)
+        self != Bug::EarlierReplyCountsAsAlive && procedures::ROWS.iter().any(|row| row.bug == self)
     }
 }
 

@@ -29,13 +29,6 @@ crate::bug_macros::bugs! {
         difficulty: (Medium, because "the command must look during the transfer"),
         rule: "this program: a command that succeeds has done what it says",
     }
-    /// A rollout begins the last stage although a node has not confirmed the one before.
-    RolloutSkipsSilentNode = "rollout-skips-silent-node" {
-        suite: "shardkv",
-        layer: Shards,
-        difficulty: (Medium, because "a node must fail between two stages"),
-        rule: "this program: a command that succeeds has done what it says",
-    }
     /// A watch continues at the latest revision of a shard, even after a short page.
     WatchSkipsToLatest = "watch-skips-to-latest" {
         suite: "shardkv",

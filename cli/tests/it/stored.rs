@@ -96,11 +96,13 @@ pub fn assert_contains(new: &Value, old: &Value, words: &BTreeMap<String, String
     }
 }
 
-/// The JSON of a plan, without the two settings that chose among earlier models of TCP and disks.
+/// The JSON of a plan, without the settings for earlier models of TCP, disks and engines.
 fn without_choice_of_world(text: &str) -> Value {
     let mut plan: serde_json::Map<String, Value> = serde_json::from_str(text).unwrap();
     if let Some(Value::Object(settings)) = plan.get_mut("settings") {
-        settings.retain(|name, _| name != "linux_tcp" && name != "file_system");
+        settings.retain(|name, _| {
+            !["linux_tcp", "file_system", "earlier_engine_boots"].contains(&&**name)
+        });
         if settings.is_empty() {
             plan.remove("settings");
         }

@@ -6,7 +6,6 @@ use crate::operations::node::{
     LogPage, MembershipChangeReply, log_page, membership_step, server_state,
 };
 use crate::operations::role::NodeRole;
-use crate::operations::rollout::{RolloutPeers, RolloutStage};
 use crate::operations::status::{ServerReport, ServerState};
 use crate::raft::EntryId;
 use crate::rsm::lab::ADMIN;
@@ -165,22 +164,5 @@ impl ClusterAccess for LabCluster {
 
     fn random(&self) -> u64 {
         self.0.env.rng("incarnation").below(u64::MAX).wrapping_add(self.0.env.next_id_in_boot())
-    }
-}
-
-impl RolloutPeers for LabCluster {
-    fn nodes(&self) -> Vec<NodeId> {
-        lock(&self.0.files).listed.iter().copied().collect()
-    }
-
-    async fn tell(&self, node: NodeId, stage: RolloutStage) -> Option<RolloutStage> {
-        use RolloutStage::{Complete, Fenced, Mixed};
-        self.ask::<()>(node, LabRequest::Ping, self.0.timeout).await?;
-        let recorded = lock(&self.0.files).stages.get(&node).copied().unwrap_or(0);
-        if stage as u8 > recorded {
-            lock(&self.0.files).stages.insert(node, stage as u8);
-            (self.0.report)(ClusterStep::Stage(node, stage as u8));
-        }
-        Some([Mixed, Fenced, Complete][usize::from(recorded)].max(stage))
     }
 }

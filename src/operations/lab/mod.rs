@@ -12,7 +12,6 @@ use super::inventory::{CopyDoubt, Inventory};
 use super::recovery::RecoverySite;
 use super::replacement::ReplacementSite;
 use super::role::NodeRole;
-use super::rollout::advance_rollout;
 use super::survivors::Survivor;
 use crate::procedure::ProcedureError;
 use crate::shardkv::ScanCursor;
@@ -88,11 +87,6 @@ impl LabCluster {
             }
             ClusterProcedure::Watch { prefix, watchers, lasting } => {
                 self.watch(&prefix, watchers, lasting.0).await
-            }
-            ClusterProcedure::Rollout => {
-                if let Some(server) = advance_rollout(&self.0.env, self).await.first() {
-                    return Err(ProcedureError::Unfinished(format!("{server} does not reply")));
-                }
             }
         }
         Ok(ClusterResult::Done)

@@ -1,15 +1,17 @@
-//! Until 0.1.4, a plan chose among several models of TCP, of disks and of Maelstrom's clients.
-//! There is one of each today, so the keys that chose them are dropped.
+//! Drops what a plan says about mechanisms that 0.2.0 has removed: the choice among several models
+//! of TCP, of disks and of Maelstrom's clients, the disk engine of 0.1.1, and the rollout.
 
 use serde_json::Value;
 
-const SETTINGS: [&str; 2] = ["linux_tcp", "file_system"];
+const SETTINGS: [&str; 3] = ["linux_tcp", "file_system", "earlier_engine_boots"];
 /// A key of the rules with which the script of a Maelstrom plan begins.
 const LOAD: &str = "load";
+/// A procedure of an operator.
+const ROLLOUT: &str = "rollout";
 
 /// A quick test, which saves most plans another pass of the parser.
 pub(super) fn may_be_selected(text: &str) -> bool {
-    SETTINGS.iter().chain([&LOAD]).any(|key| text.contains(&format!("\"{key}\"")))
+    SETTINGS.iter().chain([&LOAD, &ROLLOUT]).any(|key| text.contains(&format!("\"{key}\"")))
 }
 
 pub(super) fn drop_selection(plan: &mut Value) {
@@ -20,5 +22,11 @@ pub(super) fn drop_selection(plan: &mut Value) {
         && rules.contains_key("fingerprint")
     {
         rules.remove(LOAD);
+    }
+    let operators = plan.get_mut("operators").and_then(Value::as_array_mut);
+    for operator in operators.into_iter().flatten() {
+        if let Some(Value::Array(commands)) = operator.get_mut("commands") {
+            commands.retain(|command| command["run"] != ROLLOUT);
+        }
     }
 }

@@ -116,22 +116,18 @@ pub fn make_rare_decisions_frequent(builder: &PlanBuilder, plan: &mut Plan) {
     }
 }
 
-/// Most disk engines get a deep index and many segments. Some must first convert their files.
-/// None may damage its file.
+/// Most disk engines get a deep index and many segments. None may damage its file.
 pub fn vary_engine(builder: &PlanBuilder, plan: &mut Plan) {
     let has_engines = plan.knobs.engines != Engines::Memory || builder.ring.is_some();
     if has_engines && builder.supports(settings::REPAIR_NEEDS_DAMAGE.name) {
         plan.set(settings::REPAIR_NEEDS_DAMAGE.name, 1);
     }
     let mut rng = builder.separate_rng("layout of the engine");
-    for (name, least, most, chance) in [
-        (settings::ENGINE_SEGMENT_BYTES.name, 256, 4_000, 850_000),
-        (settings::ENGINE_NODE_BYTES.name, 32, 400, 850_000),
-        (settings::EARLIER_ENGINE_BOOTS.name, 1, 3, 120_000),
+    for (name, least, most) in [
+        (settings::ENGINE_SEGMENT_BYTES.name, 256, 4_000),
+        (settings::ENGINE_NODE_BYTES.name, 32, 400),
     ] {
-        let is_of_ring = builder.ring.is_some() && name.starts_with("engine_");
-        let applies = plan.knobs.engines != Engines::Memory || is_of_ring;
-        if applies && builder.supports(name) && rng.chance(chance) {
+        if has_engines && builder.supports(name) && rng.chance(850_000) {
             plan.set(name, size_between(&mut rng, least, most));
         }
     }

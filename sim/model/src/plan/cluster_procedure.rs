@@ -56,8 +56,6 @@ pub enum ClusterProcedure {
         watchers: u32,
         lasting: SimDuration,
     },
-    /// Completes the rollout of a format.
-    Rollout,
 }
 
 impl fmt::Display for ClusterProcedure {
@@ -81,7 +79,6 @@ impl fmt::Display for ClusterProcedure {
             Restore => f.write_str("cluster restore"),
             Scan { prefix, .. } => f.write_str(format!("kv scan {prefix}").trim_end()),
             Watch { prefix, .. } => f.write_str(format!("kv watch {prefix}").trim_end()),
-            Rollout => f.write_str("rollout"),
         }
     }
 }

@@ -52,8 +52,6 @@ pub struct ClusterFiles {
     pub listed: BTreeSet<NodeId>,
     /// The completed backups, oldest first.
     pub backups: Vec<Bytes>,
-    /// The stage of the rollout that each server has recorded, from 0.
-    pub stages: BTreeMap<NodeId, u8>,
 }
 
 /// Keys with their values.
@@ -104,8 +102,6 @@ pub enum ClusterResult {
 pub enum ClusterStep {
     /// A step of the watcher with this number.
     Watcher(u32, WatcherStep),
-    /// A server records a stage of the rollout: 1 if it is fenced, and 2 if all servers are.
-    Stage(NodeId, u8),
 }
 
 /// What a watcher sees.
@@ -125,12 +121,7 @@ pub enum WatcherStep {
 
 impl std::fmt::Display for ClusterStep {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (nth, step) = match self {
-            ClusterStep::Watcher(nth, step) => (nth, step),
-            ClusterStep::Stage(server, stage) => {
-                return write!(f, "takes {server} to stage {stage}");
-            }
-        };
+        let ClusterStep::Watcher(nth, step) = self;
         match step {
             WatcherStep::Opened => write!(f, "opens watch {nth}"),
             WatcherStep::Changed(key, _) => {

@@ -48,7 +48,7 @@ pub const SCENARIOS: &[Scenario] = &[
     .requires(ENGINES),
     Scenario::extended(
         "kv-power-failure-in-a-conversion",
-        "The power fails while servers convert the engine of an earlier release; no key may be lost.",
+        "The power fails while servers move their state to another engine; no key may be lost.",
         interrupted_conversion,
     )
     .requires(ENGINES),
@@ -163,8 +163,8 @@ fn power_failures(builder: &mut PlanBuilder) -> Plan {
 fn interrupted_conversion(builder: &mut PlanBuilder) -> Plan {
     let mut plan = cluster_with_elections(builder);
     plan.disk = DiskConditions { keep: 400_000, tear: 400_000, ..plan.disk };
-    if builder.supports(settings::EARLIER_ENGINE_BOOTS.name) {
-        plan.set(settings::EARLIER_ENGINE_BOOTS.name, 1);
+    plan.knobs.engines = Engines::Alternating;
+    if builder.supports(settings::COPY_CHUNK_BYTES.name) {
         plan.set(settings::COPY_CHUNK_BYTES.name, 3_000);
     }
     fill(&mut plan, VALUE);
@@ -238,8 +238,6 @@ fn replaced_transfer(builder: &mut PlanBuilder) -> Plan {
 
 fn resumed_transfer(builder: &mut PlanBuilder) -> Plan {
     let mut plan = cluster_on_disk(builder);
-    // A conversion discards a partly received snapshot.
-    plan.unset(settings::EARLIER_ENGINE_BOOTS.name);
     start_transfer(&mut plan, 4_000);
     // The transfer takes more than two seconds. To start it again would take as long.
     plan.sleep_millis(1_900).power_off(s(3)).boot(s(3));

@@ -38,7 +38,7 @@ const STORIES: [ClusterStory; 8] = [
     ("backups, scans and restores while shards move", backups),
     ("watchers while shards move", watchers),
     ("members change", members),
-    ("groups join and leave, and a format rolls out", handovers),
+    ("groups join and leave", handovers),
     ("members change right after a crash", change_after_crash),
     ("a majority is lost", lost_majority),
     ("backups follow each other on a slow network, while shards move", hurried_backups),
@@ -194,25 +194,6 @@ fn handovers(stage: &mut ClusterStage<'_>) {
         let commands = (0..4).map(|_| stage.handover(2_000)).collect();
         stage.add_later(commands);
     }
-    // A server crashes after one of its next replies to operators, often between two stages.
-    let at = CALM + stage.rng().below(5_000);
-    let server = stage.voter_of(2);
-    let crash = Action::CrashAt {
-        who: s(server.0),
-        effect: Effect::Reply,
-        on: "admin".into(),
-        nth: stage.rng().in_range(1..=2) as u32,
-        edge: CrashTiming::After,
-        power: false,
-        back_after: None,
-    };
-    stage.at(at, crash);
-    stage.at(at + 1_000, Action::Restart(s(server.0)));
-    let rollout = OperatorCommand::new(
-        SimDuration::millis(at),
-        Procedure::Cluster(ClusterProcedure::Rollout),
-    );
-    stage.add_operator(vec![OperatorCommand { retries: 8, ..rollout }]);
 }
 
 /// The operator keeps a server that has just crashed, and removes a running one.

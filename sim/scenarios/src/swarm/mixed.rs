@@ -50,8 +50,7 @@ fn mix(builder: &mut PlanBuilder, general: Scenario, special: Scenario) -> Plan 
     }
     let has = |setting: Setting| base_settings.contains_key(setting.name);
     // A server that converts its files when it starts needs free space for a second copy.
-    let converts =
-        plan.knobs.engines == Engines::Alternating || has(settings::EARLIER_ENGINE_BOOTS);
+    let converts = plan.knobs.engines == Engines::Alternating;
     if !has(settings::DISK_ROOM_LEFT) && !converts && rng.chance(600_000) {
         plan.set(settings::ROOM_MARGIN_BYTES.name, MARGIN);
         plan.set(settings::DISK_ROOM_LEFT.name, rng.in_range(MARGIN / 10..=MARGIN / 5));

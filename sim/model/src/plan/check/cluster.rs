@@ -40,6 +40,6 @@ pub(super) fn procedure(plan: &Plan, place: &str, run: &ClusterProcedure) -> Res
             within(&field("watchers"), *watchers, 1, MAX_WATCHERS)?;
             within(&field("lasting"), *lasting, SimDuration::ZERO, plan.limits.time)
         }
-        Backup { .. } | Restore | Recover | Rollout => Ok(()),
+        Backup { .. } | Restore | Recover => Ok(()),
     }
 }

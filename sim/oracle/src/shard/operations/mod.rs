@@ -53,7 +53,6 @@ pub struct ClusterOracle {
     /// The committed voters of each group.
     voters: BTreeMap<u32, NodeSet>,
     down_since: BTreeMap<NodeId, Time>,
-    stages: BTreeMap<NodeId, u8>,
 }
 
 impl ClusterOracle {
@@ -70,7 +69,6 @@ impl ClusterOracle {
             past_changes: Vec::new(),
             joined_at: BTreeMap::new(),
             down_since: BTreeMap::new(),
-            stages: BTreeMap::new(),
         }
     }
 
@@ -184,24 +182,7 @@ impl ClusterOracle {
                 let judged = watcher.step(now, (prefix, &self.writes), step);
                 judged.map_err(|what| ("watch-timely", format!("watcher {nth} {what}")))
             }
-            (&ClusterStep::Stage(server, stage), _) => {
-                self.stages.insert(server, stage);
-                self.require_stage(
-                    stage.saturating_sub(1),
-                    &format!("{server} records stage {stage}"),
-                )
-            }
             _ => Ok(()),
-        }
-    }
-
-    /// Servers that join during a rollout begin at the first stage, so only the others count.
-    fn require_stage(&self, least: u8, event: &str) -> Judged {
-        let initial = (1..=self.plan.groups).flat_map(|group| self.plan.voter_ids(group));
-        let mut voters = initial.filter(|it| self.voters.values().any(|now| now.contains(*it)));
-        match voters.find(|server| self.stages.get(server).copied().unwrap_or(0) < least) {
-            Some(server) => Err((OUTCOME, format!("{event}, but {server} lacks stage {least}"))),
-            None => Ok(()),
         }
     }
 
@@ -245,7 +226,6 @@ impl ClusterOracle {
                 }
                 Ok(())
             }
-            (ClusterProcedure::Rollout, _) => self.require_stage(2, &success),
             _ => Ok(()),
         }
     }
