@@ -5,4 +5,3 @@ pub(crate) mod commands;
 pub(crate) mod incarnation;
 pub(crate) mod out_of_space;
 pub(crate) mod redb_engine;
-pub(crate) mod ring_ids;

@@ -48,9 +48,6 @@ pub trait ClusterAccess: Sync {
         timeout: Duration,
     ) -> BoxFuture<'a, Option<MembershipChangeReply>>;
 
-    /// Whether a leader is known to ask the new voters before a change. Earlier releases do not.
-    fn confirms_voters(&self, leader: NodeId) -> BoxFuture<'_, bool>;
-
     /// Tells the leader the addresses of new voters. The error is a reason to wait.
     fn introduce<'a>(
         &'a self,

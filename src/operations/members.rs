@@ -3,10 +3,8 @@
 use super::access::{ADMIN_TIMEOUT, ClusterError, ClusterProcedures, STEP_INTERVAL};
 use super::node::MembershipChangeReply;
 use super::role::NodeRole;
-use super::status::ServerState;
 use crate::bugs::bug;
 use crate::procedure::ProcedureError;
-use crate::raft;
 use labrpc::NodeId;
 
 impl ClusterProcedures<'_> {
@@ -99,7 +97,6 @@ impl ClusterProcedures<'_> {
         let mut last = String::from("there is no leader");
         let mut leader = None;
         let mut informed = None;
-        let mut settled = None;
         loop {
             let mut wait_for = |reason: String| {
                 if reason != last {
@@ -107,16 +104,8 @@ impl ClusterProcedures<'_> {
                     last = reason;
                 }
             };
-            // A learner has no vote, so it can catch up during the wait below.
-            let mut adds_learner = false;
             if leader.is_none() {
-                let status = self.view(role).await.leader().cloned();
-                adds_learner = status.as_ref().is_some_and(|ServerState { members, .. }| {
-                    members.learners.is_empty()
-                        && voters.iter().any(|voter| !members.voters.contains(voter))
-                });
-                leader = status.map(|status| status.id);
-                settled = None;
+                leader = self.view(role).await.leader().map(|status| status.id);
             }
             if let Some(current) = leader.filter(|_| leader != informed) {
                 let introduction = self.0.introduce(voters, current).await;
@@ -124,14 +113,6 @@ impl ClusterProcedures<'_> {
                 leader = informed;
             }
             if let Some(current) = leader {
-                // A leader of an earlier release counts a server as reachable for an election
-                // timeout after its last reply. Before that, it could accept dead voters.
-                if !adds_learner
-                    && settled.replace(current) != Some(current)
-                    && !self.0.confirms_voters(current).await
-                {
-                    env.sleep(raft::Config::new(current, []).election_timeout.0).await;
-                }
                 match self.0.request_step(current, voters, ADMIN_TIMEOUT).await {
                     Some(MembershipChangeReply::Done) => return Ok(()),
                     Some(MembershipChangeReply::Started)

@@ -127,7 +127,6 @@ impl ClusterProcedures<'_> {
         reports.iter().filter_map(describe).collect()
     }
 
-    /// A server of an earlier release sends no report.
     async fn room_reports<'a>(
         &self,
         nodes: &'a [ServerReport],

@@ -13,7 +13,6 @@ use super::message::{RingError, RingReply, RingRequest, Versions, WriteRequest, 
 use super::packet::{self, ClerkAnswer, ClerkRequest};
 use super::status::RingStatus;
 use super::version::Object;
-use crate::compat::ring_ids::understands_packets;
 use crate::pacing::{LARGE_MESSAGE, LONGEST_DELAY, await_reply, longest_crossing};
 use bytes::Bytes;
 use futures::future::{Either, select};
@@ -42,8 +41,9 @@ const TICKET_AGE: Duration = Duration::from_millis(100);
 struct NodeContact {
     /// Until when they avoid the node, because it was silent.
     avoided_until: Time,
-    /// Whether its latest ticket was one of a node that understands marked requests.
-    is_marked: bool,
+    /// Whether they have asked for a ticket since the node was last silent. Clerks that only read
+    /// need none.
+    uses_tickets: bool,
     /// Unused tickets with their arrivals, the oldest first.
     tickets: VecDeque<(Time, u64)>,
 }
@@ -55,11 +55,6 @@ impl NodeContact {
         }
         !self.tickets.is_empty()
     }
-}
-
-/// Asks for the next ticket too, if the node understands that.
-fn and_ticket(request: RingRequest, is_marked: bool) -> ClerkRequest {
-    if is_marked { ClerkRequest::AndTicket(request) } else { ClerkRequest::Plain(request) }
 }
 
 /// A client of the ring.
@@ -136,8 +131,9 @@ impl RingClerk {
     ) -> Result<Versions, RingError> {
         for node in self.nodes_in_turn(&key, false) {
             // A write often follows.
-            let wants_ticket = self.contact(node, |it, now| it.is_marked && !it.has_ticket(now));
-            let request = and_ticket(RingRequest::Get(key.clone(), quorums), wants_ticket);
+            let wants_ticket = self.contact(node, |it, now| it.uses_tickets && !it.has_ticket(now));
+            let wrap = if wants_ticket { ClerkRequest::AndTicket } else { ClerkRequest::Plain };
+            let request = wrap(RingRequest::Get(key.clone(), quorums));
             match self.call(node, &request, READ_TIMEOUT, deadline).await {
                 Some(RingReply::Versions(versions)) => return Ok(versions),
                 Some(RingReply::Failed(error)) if error != RingError::Unavailable => {
@@ -156,9 +152,7 @@ impl RingClerk {
     /// After [`RingError::Unknown`], the write may still take effect.
     pub async fn write(&mut self, write: WriteRequest, deadline: Time) -> Result<(), RingError> {
         let nodes = self.nodes_in_turn(&write.key, true);
-        let request = |ticket| {
-            Some(and_ticket(RingRequest::Write(ticket, write.clone()), understands_packets(ticket)))
-        };
+        let request = |ticket| ClerkRequest::AndTicket(RingRequest::Write(ticket, write.clone()));
         self.call_once(nodes, request, deadline).await
     }
 
@@ -173,10 +167,7 @@ impl RingClerk {
         deadline: Time,
     ) -> Result<(), RingError> {
         let nodes = self.nodes_in_turn(&key, true);
-        let request = |ticket| {
-            let restore = || ClerkRequest::Restore(ticket, key.clone(), object.clone());
-            understands_packets(ticket).then(restore)
-        };
+        let request = |ticket| ClerkRequest::Restore(ticket, key.clone(), object.clone());
         self.call_once(nodes, request, deadline).await
     }
 
@@ -185,13 +176,11 @@ impl RingClerk {
     ///
     /// # Errors
     /// [`RingError::InvalidMove`] if a node is unknown, or fewer than N would remain.
-    /// [`RingError::Unavailable`] also while a member runs the second release. It is safe to repeat
-    /// the call.
+    /// It is safe to repeat the call.
     pub async fn start_removal(&self, lost: &[NodeId], deadline: Time) -> Result<(), RingError> {
         let mut nodes = self.nodes.clone();
         nodes.retain(|node| !lost.contains(node));
-        let request =
-            |ticket| understands_packets(ticket).then(|| ClerkRequest::Remove(ticket, lost.into()));
+        let request = |ticket| ClerkRequest::Remove(ticket, lost.into());
         self.call_once(nodes.into_iter().cycle(), request, deadline).await
     }
 
@@ -205,7 +194,7 @@ impl RingClerk {
         target: MoveTarget,
         deadline: Time,
     ) -> Result<(), RingError> {
-        let request = |ticket| Some(ClerkRequest::Plain(RingRequest::Move(ticket, target)));
+        let request = |ticket| ClerkRequest::Plain(RingRequest::Move(ticket, target));
         self.call_once(std::iter::repeat(node), request, deadline).await
     }
 
@@ -237,15 +226,15 @@ impl RingClerk {
         let request = ClerkRequest::Plain(RingRequest::Ticket);
         let reply = self.call(node, &request, TICKET_TIMEOUT, deadline).await?;
         let RingReply::Ticket(ticket) = reply else { return None };
-        self.contact(node, |it, _| it.is_marked = understands_packets(ticket));
+        self.contact(node, |it, _| it.uses_tickets = true);
         Some(ticket)
     }
 
-    /// `request` gets a ticket, and returns `None` if the node of that ticket cannot serve it.
+    /// `request` gets a ticket of the node that receives it.
     async fn call_once(
         &self,
         nodes: impl Iterator<Item = NodeId>,
-        request: impl Fn(u64) -> Option<ClerkRequest>,
+        request: impl Fn(u64) -> ClerkRequest,
         deadline: Time,
     ) -> Result<(), RingError> {
         let mut full = Vec::new();
@@ -256,7 +245,7 @@ impl RingClerk {
                 self.lacks_room.store(true, Ordering::Relaxed);
                 break;
             }
-            if let Some(request) = self.ticket(node, deadline).await.and_then(&request) {
+            if let Some(request) = self.ticket(node, deadline).await.map(&request) {
                 let answer = self.exchange(node, &request, REPLY_TIMEOUT, deadline).await;
                 if matches!(answer, Some(ClerkAnswer::NoRoom)) {
                     full.push(node);

@@ -20,7 +20,6 @@ use super::store::{ObjectStore, StoreRecord};
 use super::tombstones::{Collection, TombstonePin};
 use super::transfer::{ExpectedKeys, ObjectTransfer};
 use super::version::{Dot, Object, Versioning};
-use crate::compat::ring_ids;
 use crate::pacing::limits::LONGEST_DELAY;
 use bytes::Bytes;
 use labrpc::{NodeId, Rng, Time, Tuning};
@@ -126,17 +125,17 @@ impl RingNode {
         let view = RingView::new(&config, members.unwrap_or(&config.seeds).clone());
         let mut store = ObjectStore::new(true);
         log.into_iter().for_each(|record| store.replay(&view, record));
-        RingNode::recovered((config, Tuning::default()), (view, store, None), now, rng)
+        RingNode::recovered((config, Tuning::default()), (view, store, StampTable::new()), now, rng)
     }
 
-    /// A driver that stores stamps also understands packets.
     pub(super) fn recovered(
         (config, tuning): (Arc<RingConfig>, Tuning),
-        (view, store, stamps): (RingView, ObjectStore, Option<StampTable>),
+        (view, store, stamps): (RingView, ObjectStore, StampTable),
         now: Time,
         mut rng: Rng,
     ) -> RingNode {
-        let first_id = ring_ids::first_id(rng.below(1 << 62), stamps.is_some());
+        // Peers and clerks may test the highest bit of an id, so it is part of the protocol.
+        let first_id = (1 << 63) + rng.below(1 << 62);
         let mut node = RingNode {
             now,
             outbox: RingOutbox::default(),
@@ -147,7 +146,7 @@ impl RingNode {
             next_retry: Time::NEVER,
             view,
             detector: FailureDetector::new(config.clone()),
-            stamps: StampKeeper::new(config.me, stamps.unwrap_or_default(), store.is_empty()),
+            stamps: StampKeeper::new(config.me, stamps, store.is_empty()),
             repair_budget: RepairBudget::new(config.round_bytes),
             calls: BTreeMap::new(),
             forwarded: BTreeMap::new(),

@@ -120,13 +120,9 @@ impl RingNode {
             *row = row.removed();
         }
         let staying = table.values().filter(|row| row.virtual_nodes.min(row.target) > 0);
-        // The second release would hand keys off to a removed node, and wait forever.
-        let may_be_earlier = |node| !self.uses_packets(node);
         if staying.count() < self.config.n {
             return Err(RingError::InvalidMove);
-        } else if lost.contains(&self.config.me)
-            || self.view.members().filter(|node| !lost.contains(node)).any(may_be_earlier)
-        {
+        } else if lost.contains(&self.config.me) {
             return Err(RingError::Unavailable);
         } else if table != *self.view.table() {
             self.set_members(table);

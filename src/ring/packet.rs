@@ -1,15 +1,12 @@
-//! What travels only between programs after the second release: packets of several messages, and
-//! further requests of clients.
+//! Packets of several messages, and the requests of clients that a [`RingRequest`] cannot express.
 //!
-//! Such a body begins with [`MARK`], so an earlier release drops it. The [ids](crate::compat::ring_ids)
-//! of a node show whether it understands such a body.
+//! Such a body begins with [`MARK`]. Any other body is a single message, request or reply.
 
 use super::core::RingNode;
 use super::membership::MemberTable;
 use super::message::{Envelope, RingMessage, RingReply, RingRequest};
 use super::stamps::{DiskStamp, StampTable};
 use super::version::Object;
-use crate::compat::ring_ids::understands_packets;
 use crate::pacing::limits::LARGE_MESSAGE;
 use bytes::Bytes;
 use labrpc::{Kind, NodeId};
@@ -23,7 +20,7 @@ const MESSAGE_OVERHEAD: u64 = 32;
 
 #[derive(Serialize, Deserialize)]
 pub enum ClerkRequest {
-    /// A request of the second release, which travels without the mark.
+    /// This request travels without the mark.
     Plain(RingRequest),
     /// If this request succeeds, its reply brings a ticket for the next one.
     AndTicket(RingRequest),
@@ -33,7 +30,7 @@ pub enum ClerkRequest {
     Restore(u64, Bytes, Object),
     /// Remove these members, with a ticket.
     Remove(u64, Vec<NodeId>),
-    /// Describe the current boot of this node. Releases up to 0.1.2 drop this request.
+    /// Describe the current boot of this node.
     Boot,
 }
 
@@ -172,18 +169,10 @@ impl RingNode {
         BootReport { id: self.first_id, unheard }
     }
 
-    pub(super) fn uses_packets(&self, node: NodeId) -> bool {
-        match self.generations.get(&node) {
-            Some(generation) => understands_packets(*generation),
-            None => self.stamps.table.contains_key(&node),
-        }
-    }
-
     /// Adds a message to the latest packet of its kind for this peer, unless that becomes large.
     pub(super) fn pack(&self, packets: &mut Vec<OutgoingPacket>, to: NodeId, new: Envelope) {
         let kind = new.kind();
-        let uses_packets = self.uses_packets(to);
-        let size = shared_size(&new.message).filter(|_| uses_packets);
+        let size = shared_size(&new.message);
         if let Some(size) = size
             && let Some(open) = packets.iter_mut().rfind(|it| it.to == to && it.kind == kind)
             && open.size > 0
@@ -193,8 +182,7 @@ impl RingNode {
             open.size += size;
             return open.packet.others.push(new.message);
         }
-        let stamps = if uses_packets { self.stamps_for(to, kind) } else { Vec::new() };
-        let packet = RingPacket { stamps, ..RingPacket::of(new) };
+        let packet = RingPacket { stamps: self.stamps_for(to, kind), ..RingPacket::of(new) };
         packets.push(OutgoingPacket { to, kind, size: size.unwrap_or(0), packet });
     }
 }

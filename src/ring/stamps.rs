@@ -53,9 +53,6 @@ impl RingNode {
     /// Counts a pin, or returns false: an old copy must not catch up with its stamp before each
     /// member could object.
     pub(super) fn count_pin(&mut self) -> bool {
-        if !self.uses_packets(self.config.me) {
-            return true;
-        }
         let has_heard_all = self.view.members().all(|node| self.generations.contains_key(&node));
         if has_heard_all {
             self.advance_stamp(0);
@@ -66,7 +63,7 @@ impl RingNode {
     /// This node joins again. The collections in its absence have not counted a pin here, but each
     /// copy of its files from before them is old.
     pub(super) fn count_return(&mut self) {
-        if self.uses_packets(self.config.me) && !bug!(self.tuning, damage::REJOIN_KEEPS_STAMP) {
+        if !bug!(self.tuning, damage::REJOIN_KEEPS_STAMP) {
             self.advance_stamp(0);
         }
     }

@@ -2,5 +2,3 @@
 //! other module knows them.
 
 mod joint_voters;
-#[cfg(feature = "net")]
-pub(crate) mod release_mark;

@@ -84,8 +84,7 @@ pub(crate) async fn run<S: AsyncRead + AsyncWrite>(
             }
         }
     });
-    let ended = async { select(reading, writing).await.factor_first().0 };
-    env.identity.peers.fence().guard(remote, ended).await
+    select(reading, writing).await.factor_first().0
 }
 
 /// Detects a partial message that has stalled. Between messages, a peer may be silent for any

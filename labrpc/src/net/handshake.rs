@@ -38,18 +38,22 @@
 
 use super::config::Secret;
 use super::latest_boots::LatestBoots;
-use super::tls::{self, PeerCertificate, certificate_name, is_node};
+use super::tls::{PeerCertificate, certificate_name, is_node};
 use crate::boots::{BootHistory, Claim, Incarnation, Refusal};
 use crate::id::NodeId;
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 use std::io;
-use std::time::Duration;
 use subtle::ConstantTimeEq;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
+pub use super::handshake_error::{HandshakeError, TOO_OLD};
+
 /// Version of the protocol between nodes, handshake included.
-const VERSION: u16 = 4;
+pub(super) const VERSION: u16 = 4;
+/// Each nonce begins with this mark and a 1, which leaves 23 random bytes. A node without the mark
+/// would misread the entries of the log. The 1 tells the receiver to refuse such nodes too.
+const NONCE_MARK: [u8; 8] = *b"release3";
 const MAGIC: [u8; 8] = *b"shardlab";
 /// Magic and version: the part that is the same in all versions.
 const PREAMBLE: usize = 10;
@@ -109,165 +113,6 @@ pub struct PeerInfo {
     pub has_secret: bool,
 }
 
-/// Why a handshake failed. The error messages are worded to follow "peer 10.0.0.3:7001".
-#[derive(Debug, thiserror::Error)]
-pub enum HandshakeError {
-    /// The peer speaks HTTP. It is usually a browser, or the HTTP port of a node.
-    #[error("speaks HTTP, not the node protocol: nodes use separate ports for the two")]
-    Http,
-    /// The peer uses TLS, but this node does not.
-    #[error(
-        "speaks TLS, but this node does not: configure certificates on both sides or on neither"
-    )]
-    UnexpectedTls,
-    /// This node uses TLS, but the peer does not.
-    #[error(
-        "does not speak TLS, but this node does: configure certificates on both sides or on neither"
-    )]
-    MissingTls,
-    /// The peer closed the connection during the TLS handshake. It probably does not use TLS.
-    #[error(
-        "closed the connection during the TLS handshake ({0}): configure certificates on both sides or on neither"
-    )]
-    TlsAborted(io::Error),
-    /// The TLS handshake failed for a reason other than certificates.
-    #[error("failed the TLS handshake: {0}")]
-    TlsFailed(String),
-    /// The peer sent no certificate.
-    #[error("sent no certificate: configure one that the cluster's authority has signed")]
-    NoCertificate,
-    /// The peer's certificate is invalid.
-    #[error("sent a certificate {0}")]
-    InvalidCertificate(String),
-    /// The peer's certificate belongs to another node.
-    #[error(
-        "claims to be {node}, but its certificate does not name {node}: add {name} to the certificate's DNS names"
-    )]
-    NameMismatch {
-        /// The node id that the peer claims.
-        node: NodeId,
-        /// The DNS name that its certificate must contain.
-        name: String,
-    },
-    /// The peer rejected the certificate of this node.
-    #[error("rejected the certificate of this node: {0}")]
-    CertificateRejected(String),
-    /// The peer speaks an unknown protocol.
-    #[error("does not speak the node protocol: check the address")]
-    UnknownProtocol,
-    /// The peer runs an incompatible release.
-    #[error(
-        "speaks protocol version {theirs}, but this node speaks version {VERSION}: it runs {} \
-         release (see docs/how-to/upgrade.md)",
-        if *theirs > VERSION { "a newer" } else { "an earlier" }
-    )]
-    Version {
-        /// The protocol version of the peer.
-        theirs: u16,
-    },
-    /// The peer belongs to another cluster.
-    #[error(
-        "belongs to cluster {theirs}, but this node belongs to cluster {ours}: check the cluster id and the address"
-    )]
-    Cluster {
-        /// The cluster id of the peer.
-        theirs: u64,
-        /// The cluster id of this node.
-        ours: u64,
-    },
-    /// The peer has the same id as this node.
-    #[error(
-        "claims to be {node}, which is the id of this node: give each node a unique id, and check whether the address is this node's own"
-    )]
-    DuplicateId {
-        /// The id.
-        node: NodeId,
-    },
-    /// The node at this address is not the one that was dialled.
-    #[error("is {found}, but {wanted} was expected at this address: check the peer addresses")]
-    WrongNode {
-        /// The node at the address.
-        found: NodeId,
-        /// The expected node.
-        wanted: NodeId,
-    },
-    /// The peer expected another node at this address.
-    #[error(
-        "expected {wanted} at this address, but this node is {found}: check the addresses in the peer's configuration"
-    )]
-    WrongTarget {
-        /// The node that the peer expected.
-        wanted: NodeId,
-        /// This node.
-        found: NodeId,
-    },
-    /// This node has a shared secret, but the peer has none.
-    #[error("has no shared secret, but this node has one: set the same secret on both")]
-    PeerHasNoSecret,
-    /// The peer has a shared secret, but this node has none.
-    #[error("has a shared secret, but this node has none: set the same secret on both")]
-    NoSecret,
-    /// The shared secrets differ.
-    #[error("has a different shared secret: set the same secret on both")]
-    SecretMismatch,
-    /// This node refuses the peer, because the disk of the peer is outdated, or because two
-    /// processes use the id of the peer.
-    #[error(
-        "claims to be {node} in boot {boot}, but this node has heard from a boot {latest} that is \
-         not in the files of {node}: these files are an old copy or were lost, or two processes \
-         use its id; replace {node} with a new node (see `cluster replace`)"
-    )]
-    Outdated {
-        /// The node id of the peer.
-        node: NodeId,
-        /// The boot that the peer claims.
-        boot: u32,
-        /// The latest boot of the peer that this node knows.
-        latest: u32,
-    },
-    /// The peer refuses this node, because the disk of this node is outdated, or because two
-    /// processes use the id of this node.
-    #[error(
-        "refuses this node in boot {boot}, because it has heard from a boot {latest} that is not \
-         in the files of this node: these files are an old copy or were lost, or two processes use \
-         its id; replace this node with a new one (see `cluster replace`)"
-    )]
-    Refused {
-        /// The boot of this node.
-        boot: u32,
-        /// The latest boot of this node that the peer knows.
-        latest: u32,
-    },
-    /// Since this node asked its question, it has heard from another boot of the peer.
-    #[error("has restarted during the handshake: it has to connect again")]
-    Restarted,
-    /// The peer was silent or too slow.
-    #[error("did not finish the handshake within {0:?}")]
-    Timeout(Duration),
-    /// The peer only asked for the identity of this node.
-    #[error("asked for the identity of this node")]
-    Probe,
-    /// The connection attempt failed.
-    #[error("cannot be reached: {0}")]
-    Unreachable(io::Error),
-    /// The stream failed or ended during the handshake.
-    #[error("closed the connection during the handshake: {0}")]
-    Io(io::Error),
-}
-
-impl From<io::Error> for HandshakeError {
-    fn from(why: io::Error) -> HandshakeError {
-        match why.get_ref().and_then(|inner| inner.downcast_ref()) {
-            Some(inner) => tls::to_handshake_error(inner),
-            // Drop the error text of the TLS library, which does not help an operator.
-            None if why.kind() == io::ErrorKind::UnexpectedEof => {
-                HandshakeError::Io(why.kind().into())
-            }
-            None => HandshakeError::Io(why),
-        }
-    }
-}
-
 struct Hello {
     has_secret: bool,
     cluster: u64,
@@ -283,7 +128,9 @@ struct Hello {
 
 impl Hello {
     /// The hello of this node to the node `to`.
-    fn of(local: &Identity, target: NodeId, to: NodeId, nonce: [u8; 32]) -> Hello {
+    fn of(local: &Identity, target: NodeId, to: NodeId, mut nonce: [u8; 32]) -> Hello {
+        nonce[..NONCE_MARK.len()].copy_from_slice(&NONCE_MARK);
+        nonce[NONCE_MARK.len()] = 1;
         let Identity { cluster, node, ref boots, ref secret, ref peers } = *local;
         let (boot, question) = (boots.latest(), peers.latest(to));
         Hello { has_secret: secret.is_some(), cluster, node, target, boot, question, nonce }
@@ -347,7 +194,9 @@ impl Hello {
     /// Checks the answer of an authenticated peer, and remembers the boot of the peer.
     fn admit(&self, local: &Identity, answer: Incarnation) -> Result<Remote, HandshakeError> {
         let Hello { node, boot: current, .. } = *self;
-        local.peers.fence().admit(local.node, node, &self.nonce)?;
+        if is_node(node) && !self.nonce.starts_with(&NONCE_MARK) {
+            return Err(HandshakeError::TooOld);
+        }
         let (boot, claim) = (current.boot, Claim { current, remembered: answer });
         // The boots of a node without a disk have no order, so there is nothing to check.
         let admitted = if current.token == 0 { Ok(()) } else { local.peers.admit(node, claim) };

@@ -45,6 +45,21 @@ fn compatible_nodes_learn_the_identity_of_their_peer() {
 }
 
 #[test]
+fn a_node_without_the_mark_is_refused_but_a_client_is_not() {
+    let acceptor = identity(7, 2, None);
+    let answer_to_unmarked = |id| {
+        let peer = Identity { node: NodeId(id), ..identity(7, 1, None) };
+        let hello = Hello::of(&peer, NodeId(2), NodeId(2), [1; 32]);
+        let heard = [Hello { nonce: [1; 32], ..hello }.to_bytes(), vec![0; ANSWER]].concat();
+        run(answer(&mut tokio::io::join(&heard[..], Vec::new()), &acceptor, None, [2; 32]))
+    };
+    let refusal = answer_to_unmarked(1).unwrap_err().to_string();
+    assert!(refusal.contains("stop all nodes, install this release on each"), "{refusal}");
+    let client = crate::net::FIRST_CLIENT;
+    assert_eq!(answer_to_unmarked(client).unwrap().node, NodeId(client));
+}
+
+#[test]
 fn both_sides_report_a_mismatch() {
     let (dialler, acceptor) = errors(both(identity(7, 1, None), 2, identity(9, 2, None)));
     assert!(

@@ -8,7 +8,6 @@
 //! clients, because they have no disks.
 
 use super::handshake::Remote;
-use super::release_fence::ReleaseFence;
 use super::tls::is_node;
 use crate::boots::{Claim, PeerBoots, Refusal};
 use crate::id::NodeId;
@@ -30,7 +29,6 @@ pub struct LatestBoots(Arc<SharedTable>);
 struct SharedTable {
     table: Mutex<BootTable>,
     changed: Notify,
-    fence: ReleaseFence,
 }
 
 #[derive(Debug, Default)]
@@ -66,11 +64,6 @@ impl LatestBoots {
     /// Adds nodes of the configuration. The limit does not apply to them.
     pub(super) fn configure(&self, nodes: impl Iterator<Item = NodeId>) {
         lock(&self.0.table).configured.extend(nodes);
-    }
-
-    /// What this node knows about the releases of its peers.
-    pub(super) fn fence(&self) -> &ReleaseFence {
-        &self.0.fence
     }
 
     /// Ends all checks.

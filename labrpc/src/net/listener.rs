@@ -1,6 +1,7 @@
 //! Accepts connections from other nodes and from clients, and serves them until they close.
 
 use super::connection::{self, Side};
+use super::entropy::entropy;
 use super::env::NetEnv;
 use super::frame::WireError;
 use super::handshake::{self, HandshakeError, Remote};
@@ -101,9 +102,8 @@ async fn welcome(env: &NetEnv, stream: TcpStream) -> Result<(Stream, Remote), Ha
     let timeout = env.limits.handshake;
     let answered = async {
         let (mut stream, peer_cert) = tls::prepare_incoming(env.tls.as_ref(), stream).await?;
-        let nonce = env.identity.peers.fence().nonce();
         let remote =
-            handshake::answer(&mut stream, &env.identity, peer_cert.as_ref(), nonce).await?;
+            handshake::answer(&mut stream, &env.identity, peer_cert.as_ref(), entropy()).await?;
         Ok((stream, remote))
     };
     tokio::time::timeout(timeout, answered).await.unwrap_or(Err(HandshakeError::Timeout(timeout)))

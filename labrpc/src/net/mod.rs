@@ -69,6 +69,7 @@ mod env;
 mod event_log;
 pub mod frame;
 pub mod handshake;
+mod handshake_error;
 mod histogram;
 mod latest_boots;
 mod listener;
@@ -81,7 +82,6 @@ mod pending_calls;
 mod queue;
 mod rate_limiter;
 mod read_ahead;
-mod release_fence;
 mod router;
 pub mod tls;
 
@@ -265,13 +265,6 @@ impl Host {
     /// dropped.
     pub fn set_peer(&self, peer: NodeId, address: impl Into<String>) {
         self.env.set_peer(peer, address.into());
-    }
-
-    /// From now on, has no connections with nodes of release 6f36aba7. Nor has any node that
-    /// connects to this one later.
-    #[doc(hidden)]
-    pub fn refuse_earlier_releases(&self) {
-        self.env.identity.peers.fence().close();
     }
 
     /// From now on, a busy log of the [persister](crate::persister) is extended with zeros ahead of

@@ -3,6 +3,7 @@
 
 use super::config::Limits;
 use super::connection::{self, Side};
+use super::entropy::entropy;
 use super::env::NetEnv;
 use super::handshake::{self, HandshakeError, Remote};
 use super::local_link;
@@ -141,9 +142,8 @@ async fn connect(
         let stream = TcpStream::connect(address).await.map_err(HandshakeError::Unreachable)?;
         connection::configure_socket(&stream, env.limits.unanswered)?;
         let (mut stream, peer_cert) = tls::prepare_outgoing(env.tls.as_ref(), stream).await?;
-        let nonce = env.identity.peers.fence().nonce();
         let remote =
-            handshake::dial(&mut stream, &env.identity, id, peer_cert.as_ref(), nonce).await?;
+            handshake::dial(&mut stream, &env.identity, id, peer_cert.as_ref(), entropy()).await?;
         Ok((stream, remote))
     };
     tokio::time::timeout(timeout, dialled).await.unwrap_or(Err(HandshakeError::Timeout(timeout)))

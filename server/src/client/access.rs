@@ -3,7 +3,6 @@
 use super::{Client, ClientError};
 use crate::cluster::admin::{self, AdminReply, AdminRequest, MembershipChangeReply};
 use crate::cluster::config::NodeRole;
-use crate::cluster::features::{CONFIRMED_VOTERS, PeerFeatures};
 use crate::cluster::status::reports_of;
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -15,7 +14,7 @@ use shardlab::shardkv::GroupSettings;
 use shardlab::shardmaster::GroupId;
 use std::time::Duration;
 
-/// The time for a node to accept the registry, or to name its features.
+/// The time for a node to accept the registry.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Client {
@@ -65,13 +64,6 @@ impl ClusterAccess for Client {
                 AdminReply::Step(reply) => Some(reply),
                 _ => None,
             }
-        })
-    }
-
-    fn confirms_voters(&self, leader: NodeId) -> BoxFuture<'_, bool> {
-        Box::pin(async move {
-            let peer = PeerFeatures::ask(&self.env(), leader, REPLY_TIMEOUT).await;
-            peer.is_some_and(|peer| peer.features.iter().any(|it| it == CONFIRMED_VOTERS))
         })
     }
 

@@ -3,7 +3,6 @@
 use super::clerks::Purpose;
 use super::{Client, ClientError, ClientOptions, start_host};
 use crate::cluster::registry::{NodeInfo, Registry};
-use crate::cluster::rollout::{self, RolloutGate};
 use bytes::Bytes;
 use labrpc::net::Host;
 use shardlab::KvWrite;
@@ -11,7 +10,6 @@ use shardlab::kvraft::{KvCommand, KvReply};
 use shardlab::rsm::Failure;
 use shardlab::shardmaster::{GroupId, ShardId};
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 impl Client {
@@ -32,18 +30,6 @@ impl Client {
         let client = Client::of_host(host, registry, cluster, options);
         let client = client.map(|client| Client { options: None, ..client });
         client.ok_or_else(|| ClientError::Connect("the cluster has no controller".into()))
-    }
-
-    pub(crate) fn with_rollout(mut self, gate: Arc<RolloutGate>) -> Client {
-        self.rollout = gate;
-        self
-    }
-
-    /// Lets the gateways offer all commands at once, if all nodes run this release and reply within
-    /// `timeout`. The nodes do this themselves, but up to a few seconds later.
-    #[doc(hidden)]
-    pub async fn complete_rollout(&self, timeout: Duration) {
-        rollout::advance(&self.host, &self.registry, timeout).await;
     }
 
     /// Sends the requests for the server of this process to its host directly, without TCP.

@@ -44,7 +44,6 @@ pub use watch::{InvalidCursor, Watch, WatchCursor, WatchError, WatchEvent};
 
 use crate::cluster::config::NodeRole;
 use crate::cluster::registry::Registry;
-use crate::cluster::rollout::RolloutGate;
 use crate::files::{ConfigError, read_secret, read_tls};
 use bytes::Bytes;
 use clerks::{BusyClerk, Clerks, Purpose};
@@ -176,7 +175,6 @@ pub struct Client {
     incarnation: OnceLock<Incarnation>,
     /// For new connections to a successor. `None` in a gateway, which ends with its cluster.
     options: Option<ClientOptions>,
-    pub(crate) rollout: Arc<RolloutGate>,
 }
 
 impl Client {
@@ -275,7 +273,6 @@ impl Client {
             recent_disks: Default::default(),
             incarnation: OnceLock::new(),
             options: Some(options.clone()),
-            rollout: Arc::default(),
         })
     }
 

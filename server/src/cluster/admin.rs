@@ -10,12 +10,14 @@ use super::status::Status;
 use futures::future::BoxFuture;
 use labrpc::{Env, Kind, NodeId, Time};
 use serde::{Deserialize, Serialize};
+use shardlab::operations::LogPage;
 pub(crate) use shardlab::operations::query_server as query;
-use shardlab::operations::{LogPage, RolloutStage};
 use shardlab::raft::EntryId;
 
 /// The message kind of admin requests. It is part of the wire format.
 pub(crate) const KIND: Kind = Kind::new("admin");
+/// The number that means yes in [`AdminReply::MayServeAll`].
+pub(crate) const MAY_SERVE_ALL: u32 = 2;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) enum AdminRequest {
@@ -40,8 +42,9 @@ pub(crate) enum AdminRequest {
     Ping,
     /// Requests the nodes that do not answer the pings of this node.
     SilentPeers,
-    /// Tells the node that this stage has begun.
-    Rollout(RolloutStage),
+    /// Asks whether the sender may offer all commands. Only a node of the previous release asks,
+    /// and the number is how far it has come.
+    MayServeAll(u32),
     /// Requests the version and the features of the program.
     Features,
     /// Requests the ends of the log, and the first entries after this one.
@@ -67,8 +70,8 @@ pub(crate) enum AdminReply {
     RecentEvents(String),
     Pong,
     SilentPeers(Vec<NodeId>),
-    /// The stage that the node has recorded, and its registry.
-    Rollout(RolloutStage, Vec<NodeInfo>),
+    /// [`MAY_SERVE_ALL`], and the registry of the node.
+    MayServeAll(u32, Vec<NodeInfo>),
     Features(PeerFeatures),
     Log(LogPage),
     /// `None` if the disk tells no size.

@@ -18,7 +18,6 @@ use crate::files::{DISK, DataDirError, PID, PidLock, lock_pid};
 use labrpc::NodeId;
 use labrpc::net::create_dir_durably;
 use serde::{Deserialize, Serialize};
-use shardlab::operations::RolloutStage;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -136,16 +135,13 @@ impl DataDir {
             .map_err(|error| DataDirError::Io { path: self.path.clone(), error })
     }
 
-    /// Call this before the disk engine writes. An earlier release would take its file for damaged.
+    /// Records today's format. Call this before the node writes to its log or its engine.
     pub(crate) fn raise_format(&self) -> Result<(), DataDirError> {
         if self.identity.format == NODE_FORMAT {
             return Ok(());
         }
-        tracing::info!(
-            target: "shardlab::node", node = %self.identity.node,
-            "converts its state to format {NODE_FORMAT}, which earlier releases cannot open"
-        );
-        record_stage(&self.path, read_stage(&self.path))
+        write_identity(&self.path, &NodeIdentity { format: NODE_FORMAT, ..self.identity.clone() })
+            .map_err(|error| DataDirError::Io { path: self.path.clone(), error })
     }
 
     /// Checks that a data directory is new, or has the format of this release. Changes nothing.
@@ -280,27 +276,6 @@ pub(crate) fn read_identity_file(path: &Path) -> Result<Option<NodeIdentity>, Da
 pub(crate) fn write_identity(path: &Path, identity: &NodeIdentity) -> io::Result<()> {
     let text = toml::to_string(identity).expect("an identity is valid TOML");
     userio::write_file(path.join(IDENTITY), text)
-}
-
-#[derive(Serialize, Deserialize)]
-struct RecordedStage {
-    rollout: RolloutStage,
-}
-
-pub(crate) fn read_stage(path: &Path) -> RolloutStage {
-    let text = text::read(path.join(IDENTITY), TextLimits::SMALL).unwrap_or_default();
-    toml::from_str(&text).map_or(RolloutStage::Mixed, |it: RecordedStage| it.rollout)
-}
-
-/// Records a stage, and raises the format with it.
-pub(crate) fn record_stage(path: &Path, rollout: RolloutStage) -> Result<(), DataDirError> {
-    let found =
-        read_identity(path)?.ok_or_else(|| DataDirError::NoIdentity { path: path.into() })?;
-    let identity = NodeIdentity { format: NODE_FORMAT, ..found };
-    let parts = [toml::to_string(&RecordedStage { rollout }), toml::to_string(&identity)];
-    let text = parts.map(|part| part.expect("both are valid TOML")).concat();
-    userio::write_file(path.join(IDENTITY), text)
-        .map_err(|error| DataDirError::Io { path: path.into(), error })
 }
 
 #[cfg(test)]

@@ -2,7 +2,6 @@
 //! and describe it here, so that they agree.
 
 use super::admin::{self, AdminReply, AdminRequest};
-use super::features::{DISK_REPORTS, PeerFeatures};
 use bytesize::ByteSize;
 use labrpc::{Env, NodeId};
 use serde::{Deserialize, Serialize};
@@ -54,12 +53,9 @@ pub(crate) enum DiskCondition {
 }
 
 impl DiskReport {
-    /// `None` if the node does not reply in time, or runs a release without these reports.
+    /// `None` if the node does not reply in time.
     pub(crate) async fn ask(env: &Env, node: NodeId, timeout: Duration) -> Option<DiskReport> {
-        let deadline = env.now() + timeout;
-        let PeerFeatures { features, .. } = PeerFeatures::ask(env, node, timeout).await?;
-        features.iter().find(|name| *name == DISK_REPORTS)?;
-        match admin::call(env, node, &AdminRequest::Disk, deadline).await? {
+        match admin::call(env, node, &AdminRequest::Disk, env.now() + timeout).await? {
             AdminReply::Disk(report) => Some(report),
             _ => None,
         }

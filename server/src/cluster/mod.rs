@@ -4,7 +4,7 @@
 //! * `certificate_authority`: the certificates; `data_dir`: the directory of a node;
 //! * `names`: the names of nodes in messages;
 //! * `pings` and `survey`: which nodes are down; `health`: what that means for a group;
-//! * `admin`: requests about a node itself; `rollout`: the end of a rolling upgrade;
+//! * `admin`: requests about a node itself; `features`: the release that it runs;
 //! * `registry`, `status`, `disks`, `load`, `top_keys` and `scrub`: what the replies contain.
 
 pub(crate) mod admin;
@@ -21,7 +21,6 @@ pub mod names;
 pub(crate) mod pings;
 pub(crate) mod protocol_config;
 pub(crate) mod registry;
-pub(crate) mod rollout;
 pub(crate) mod room;
 pub(crate) mod scrub;
 pub(crate) mod status;

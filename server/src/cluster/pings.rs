@@ -3,11 +3,10 @@
 
 use super::admin::{self, AdminRequest};
 use super::registry::Registry;
-use futures::future::{join_all, select};
+use futures::future::join_all;
 use labrpc::net::Host;
 use labrpc::{Env, NodeId, lock};
 use std::collections::BTreeSet;
-use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -42,15 +41,7 @@ impl SilentPeers {
     }
 
     async fn ping(&self, env: &Env, peer: NodeId) {
-        let deadline = env.now() + TIMEOUT;
-        let ping = admin::call(env, peer, &AdminRequest::Ping, deadline);
-        // A node of an earlier release ignores pings.
-        let status = pin!(async {
-            env.sleep(TIMEOUT / 4).await;
-            admin::call(env, peer, &AdminRequest::Status, deadline).await
-        });
-        let reply = select(ping, status).await.factor_first().0;
-        match reply {
+        match admin::call(env, peer, &AdminRequest::Ping, env.now() + TIMEOUT).await {
             Some(_) => lock(&self.0).remove(&peer),
             None => lock(&self.0).insert(peer),
         };

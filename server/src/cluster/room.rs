@@ -1,7 +1,6 @@
 //! How much more data each node of a cluster or a ring can take, for status tables and dashboards.
 
 use super::admin::{self, AdminReply, AdminRequest};
-use super::features::{PeerFeatures, ROOM_REPORTS};
 use bytesize::ByteSize;
 use futures::future::join_all;
 use labrpc::{Env, NodeId};
@@ -11,15 +10,13 @@ use std::time::Duration;
 /// The bytes of keys and values that still fit on each node that tells.
 pub type NodeRooms = BTreeMap<NodeId, u64>;
 
-/// Asks running nodes. One of an earlier release would not reply, so it is not asked.
+/// Asks running nodes.
 pub async fn ask_for_rooms(
     env: &Env,
     nodes: impl IntoIterator<Item = NodeId>,
     timeout: Duration,
 ) -> NodeRooms {
     let ask = |node| async move {
-        let PeerFeatures { features, .. } = PeerFeatures::ask(env, node, timeout).await?;
-        features.iter().find(|name| *name == ROOM_REPORTS)?;
         match admin::call(env, node, &AdminRequest::Room, env.now() + timeout).await? {
             AdminReply::Room(bytes) => Some((node, bytes?)),
             _ => None,

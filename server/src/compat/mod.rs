@@ -3,5 +3,4 @@
 
 pub(crate) mod backup;
 mod format_1;
-pub(crate) mod peers;
 pub mod upgrade;

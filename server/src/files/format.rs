@@ -45,7 +45,7 @@ pub(crate) fn check_config(text: &str) -> Result<(), String> {
 }
 
 /// The key `format` for a configuration that is written to this path. A file without the key stays
-/// without it: its nodes may still run a release that refuses the key.
+/// without it, because a command changes only what it must in an operator's file.
 pub(crate) fn to_write(path: &std::path::Path) -> Option<u32> {
     text::read(path, TextLimits::SMALL)
         .map_or(Some(FORMAT), |text| format_of(&text).and(Some(FORMAT)))

@@ -2,8 +2,7 @@
 
 use super::disk_monitor::{disk_report, log_disk_problems};
 use super::event_recorder::EventRecorder;
-use super::rollout::NodeRollout;
-use crate::cluster::admin::{AdminReply, AdminRequest};
+use crate::cluster::admin::{AdminReply, AdminRequest, MAY_SERVE_ALL};
 use crate::cluster::features::PeerFeatures;
 use crate::cluster::load::LoadRecorder;
 use crate::cluster::pings::SilentPeers;
@@ -29,12 +28,11 @@ pub(super) struct Admin {
     pub metrics: Arc<Metrics>,
     pub load: LoadRecorder,
     pub recorder: Arc<EventRecorder>,
-    pub rollout: Arc<NodeRollout>,
 }
 
 impl Admin {
     pub async fn serve(self, requests: AdminRequests, stop_requested: Arc<AtomicBool>) {
-        let Admin { host, own, server, registry, metrics, load, recorder, rollout } = self;
+        let Admin { host, own, server, registry, metrics, load, recorder } = self;
         let (env, scrubber) = (host.env(), Scrubber::default());
         let silent = SilentPeers::default();
         env.spawn(silent.clone().monitor(env.clone(), registry.clone()));
@@ -89,12 +87,9 @@ impl Admin {
                 Ok(AdminRequest::RecentEvents) => {
                     env.spawn(send_events(env.clone(), recorder.clone(), request));
                 }
-                Ok(AdminRequest::Rollout(stage)) => {
-                    let (env, rollout, nodes) = (env.clone(), rollout.clone(), registry.entries());
-                    host.env().spawn(async move {
-                        let reached = rollout.reach(stage).await;
-                        reply(&env, &request, &AdminReply::Rollout(reached, nodes));
-                    });
+                Ok(AdminRequest::MayServeAll(_)) => {
+                    let yes = AdminReply::MayServeAll(MAY_SERVE_ALL, registry.entries());
+                    reply(&env, &request, &yes);
                 }
                 // The request may come from a newer version. Its sender gets no reply and times
                 // out.

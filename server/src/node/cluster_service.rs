@@ -4,21 +4,23 @@ use super::admin_server::Admin;
 use super::event_recorder::EventRecorder;
 use super::listeners;
 use super::planted_bug::PlantedBug;
-use super::rollout::NodeRollout;
 use super::shell::{self, NodeError, NodeService, NodeShell, ShellConfig};
 use crate::client::{Client, ClientOptions};
 use crate::cluster::admin::{self, AdminReply, AdminRequest};
 use crate::cluster::config::{ClusterConfig, NodeConfig, NodeRole};
 use crate::cluster::data_dir::{DataDir, NodeIdentity};
+use crate::cluster::features::report_old_peers;
 use crate::cluster::group_settings;
 use crate::cluster::grpc_config::GrpcConfig;
 use crate::cluster::load::LoadRecorder;
+use crate::cluster::pings;
 use crate::cluster::registry::{NodeInfo, Registry};
 use crate::files::{ConfigError, DataDirError};
 use crate::gateway::http::{Access, ClientLimits, WriteTurns};
 use crate::gateway::{Context, Gateway, Listeners};
 use crate::metrics::{self, Metrics};
 use crate::stop::{StopSignal, with_stop};
+use futures::FutureExt;
 use futures::future::BoxFuture;
 use labrpc::net::{Host, HostConfig, Limits};
 use labrpc::{Env, NodeId};
@@ -165,24 +167,16 @@ impl NodeService for ClusterService<'_> {
     ) -> Result<Self::Server, NodeError> {
         let ClusterService { cluster, node, bug, .. } = *self;
         data_dir.record_identity()?;
-        if node.role != NodeRole::Controller && cluster.storage.budget().is_some() {
-            data_dir.raise_format()?;
-        } else {
+        data_dir.raise_format()?;
+        if node.role == NodeRole::Controller || cluster.storage.budget().is_none() {
             host.preallocate_log();
         }
-        let rollout = NodeRollout::resume(host.clone(), &node.dir);
         let env = host.env();
         let load = LoadRecorder::new();
         let own = NodeInfo { boot: env.boot().0, ..own_info(cluster, node) };
         // The gateways forward requests, so they need not wait for this node's server.
         let start = |bound| {
-            start_gateway(
-                cluster,
-                (&own, host, &rollout),
-                (metrics.clone(), load.clone()),
-                bound,
-                &options,
-            )
+            start_gateway(cluster, (&own, host), (metrics.clone(), load.clone()), bound, &options)
         };
         *gateway = listeners.map(start).transpose()?;
         let registry = Registry::from_config(cluster);
@@ -198,7 +192,7 @@ impl NodeService for ClusterService<'_> {
             );
         }
         let booted = (server.node().clone(), recorder.clone());
-        env.spawn(rollout.clone().drive(registry.clone()));
+        env.spawn(watch_releases(host.clone()));
         let admin = Admin {
             host: host.clone(),
             own,
@@ -207,7 +201,6 @@ impl NodeService for ClusterService<'_> {
             metrics,
             load,
             recorder,
-            rollout,
         };
         env.spawn(admin.serve(requests, self.stop_requested.clone()));
         env.spawn(registry.clone().exchange_with_role(host.clone(), node.role));
@@ -238,13 +231,20 @@ impl NodeService for ClusterService<'_> {
     }
 }
 
+async fn watch_releases(host: Arc<Host>) {
+    let env = host.env();
+    let is_serving =
+        |peer| admin::call(&env, peer, &AdminRequest::Ping, env.now() + pings::TIMEOUT);
+    report_old_peers(&host, |peer| is_serving(peer).map(|reply| reply.is_some())).await;
+}
+
 fn limits(cluster: &ClusterConfig, node: &NodeConfig) -> Limits {
     if node.role == NodeRole::Controller { Limits::default() } else { cluster.storage.limits() }
 }
 
 fn start_gateway(
     cluster: &ClusterConfig,
-    (own, host, rollout): (&NodeInfo, &Host, &NodeRollout),
+    (own, host): (&NodeInfo, &Host),
     (metrics, load): (Arc<Metrics>, LoadRecorder),
     (listeners, access, limits): (Listeners, Access, ClientLimits),
     options: &ClientOptions,
@@ -253,8 +253,7 @@ fn start_gateway(
     // With the current boot, so that a peer's outdated address of this node cannot end the link.
     nodes.push(own.clone());
     let client = Client::for_gateways(cluster.cluster, nodes, options)?
-        .with_max_idle_sessions(limits.writes)
-        .with_rollout(rollout.gate.clone());
+        .with_max_idle_sessions(limits.writes);
     client.link_to(host);
     let scans = limits.scan_permits();
     let turns = WriteTurns::new(limits);

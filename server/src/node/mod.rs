@@ -18,7 +18,6 @@ pub(crate) mod event_recorder;
 pub(crate) mod exposure;
 pub(crate) mod listeners;
 pub(crate) mod planted_bug;
-mod rollout;
 pub(crate) mod shell;
 
 pub use cluster_service::{run, run_with_grpc};

@@ -5,7 +5,7 @@ use super::file::{RING_FILE, RingFile, RingNodeEntry};
 use super::http::{RingContext, router};
 use super::settings::RingSettings;
 use crate::cluster::admin::{self, AdminReply, AdminRequest};
-use crate::cluster::features::PeerFeatures;
+use crate::cluster::features::{PeerFeatures, report_old_peers};
 use crate::cluster::scrub::Scrubber;
 use crate::files::format::{RING_FORMAT, describe_newer, format_of};
 use crate::files::{ConfigError, DataDirError, PidLock, lock_pid};
@@ -186,6 +186,7 @@ impl NodeService for RingService<'_> {
         let requests = host.admin_requests(admin::KIND);
         let server = start_server(self, host.env(), recorder.clone()).await?;
         env.spawn(serve_admin_requests(host.env(), requests, server.clone()));
+        env.spawn(watch_releases(host.clone()));
         *gateway = http.map(|(listener, access)| {
             let metrics = Metrics::of(id.to_string(), "ring".into(), file.data_dir(id));
             let context = RingContext {
@@ -222,6 +223,11 @@ impl NodeService for RingService<'_> {
     fn close(&self, recorder: Self::Server) {
         recorder.inspect(|recorder| recorder.close());
     }
+}
+
+async fn watch_releases(host: Arc<Host>) {
+    let clerk = RingClerk::new(host.env(), Vec::new());
+    report_old_peers(&host, |peer| clerk.status(peer).map(|status| status.is_some())).await;
 }
 
 async fn serve_admin_requests(env: Env, requests: AdminRequests, server: RingServer) {

@@ -141,10 +141,6 @@ impl ClusterAccess for LabCluster {
         shardkv::lab::group_settings(group, &self.0.knobs)
     }
 
-    fn confirms_voters(&self, _: NodeId) -> BoxFuture<'_, bool> {
-        async { true }.boxed()
-    }
-
     // A simulated server needs no address to reach another one.
 
     fn introduce<'a>(&'a self, _: &'a [NodeId], _: NodeId) -> BoxFuture<'a, Result<(), String>> {

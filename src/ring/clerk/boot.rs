@@ -1,5 +1,4 @@
-//! Asks a node about its boot. A node of an earlier release drops that request, so the clerk must
-//! tell such a node from a lost message.
+//! Asks a node about its boot.
 
 use super::{REPLY_TIMEOUT, RingClerk};
 use crate::ring::RingStatus;
@@ -15,14 +14,9 @@ const REQUESTS: u32 = 8;
 const INTERVAL: Duration = Duration::from_millis(100);
 
 impl RingClerk {
-    /// The status of a node that replies, and its boot unless it runs an earlier release.
-    pub(crate) async fn survey(&self, node: NodeId) -> Option<(RingStatus, Option<BootReport>)> {
-        let status = self.status(node).await?;
-        if let Some(boot) = self.boot(node).await {
-            return Some((status, Some(boot)));
-        }
-        // The node may have stopped after its status.
-        Some((self.status(node).await?, self.boot(node).await))
+    /// The status and the boot of a node that replies.
+    pub(crate) async fn survey(&self, node: NodeId) -> Option<(RingStatus, BootReport)> {
+        Some((self.status(node).await?, self.boot(node).await?))
     }
 
     async fn boot(&self, node: NodeId) -> Option<BootReport> {

@@ -44,7 +44,7 @@ impl RingClerk {
     ///
     /// # Errors
     /// [`RingError::Unavailable`] if, until the deadline, some key has fewer than R homes that
-    /// reply. Nodes of the second release do not.
+    /// reply.
     pub async fn scan(
         &self,
         config: &Arc<RingConfig>,

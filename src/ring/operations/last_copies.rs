@@ -15,7 +15,6 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Default)]
 pub(super) struct RingSurvey {
     pub statuses: RingStatuses,
-    /// Nodes of earlier releases report none.
     boots: BTreeMap<NodeId, BootReport>,
 }
 
@@ -25,7 +24,7 @@ impl RingSurvey {
         let mut survey = RingSurvey::default();
         let replies = join_all(nodes.iter().map(|node| clerk.survey(*node))).await;
         for (status, boot) in replies.into_iter().flatten() {
-            survey.boots.extend(boot.map(|boot| (status.node, boot)));
+            survey.boots.insert(status.node, boot);
             survey.statuses.insert(status.node, status);
         }
         survey

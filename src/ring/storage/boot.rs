@@ -83,7 +83,7 @@ impl RingStart {
             // A node that repairs itself starts twice in one boot.
             let rng = env.rng(&format!("ring {}", env.next_id_in_boot()));
             let settings = (config.clone(), env.tuning());
-            let state = (view, store, Some(stamps));
+            let state = (view, store, stamps);
             let node = RingNode::recovered(settings, state, env.now(), rng);
             node.store.check()?;
             Ok((node, RingStorage::new(self, files, persister, stored)))

@@ -1,4 +1,4 @@
-//! The records in the log of a node. The second release knows only the first three.
+//! The records in the log of a node.
 
 use crate::engine::{Checkpoint, EngineError, TableId};
 use crate::ring::stamps::StampTable;

@@ -144,7 +144,7 @@ impl Doorkeeper<'_> {
         };
         let answer = match verdict {
             RoomVerdict::Fits => return None,
-            // A clerk of the second release knows only plain replies.
+            // A plain request gets a plain reply.
             RoomVerdict::Full if !matches!(request, ClerkRequest::Plain(_)) => ClerkAnswer::NoRoom,
             _ => ClerkAnswer::Plain(RingReply::Failed(RingError::Unavailable)),
         };

@@ -1,8 +1,8 @@
 //! Properties of the handshake with a peer that sends arbitrary bytes.
 //!
 //! * If an acceptor or a dialler accepts a peer as a node, the peer has sent exactly what this node
-//!   would send, including the proof of the shared secret. Only the question can differ, because it
-//!   depends on the boots from which the peer has heard.
+//!   would send, including the proof of the shared secret. Only two fields can differ: the question,
+//!   which depends on the boots from which the peer has heard, and the byte after the nonce's mark.
 //! * Each end sends at most a hello, a verdict, an answer and a proof, and allocates at most
 //!   [`BOUND`] bytes.
 
@@ -23,6 +23,8 @@ const SAID: usize = 75 + 1 + 4 + 8 + 32;
 const TOKEN: std::ops::Range<usize> = 31..39;
 const QUESTION: std::ops::Range<usize> = 39..43;
 const NONCE: std::ops::Range<usize> = 43..75;
+/// A node sends 1 here, and accepts any value.
+const AFTER_MARK: usize = NONCE.start + 8;
 
 /// The output and the result of one end, given its complete input.
 type End = (Vec<u8>, Result<Remote, HandshakeError>);
@@ -112,9 +114,10 @@ fn token_of(hello: &[u8]) -> u64 {
     u64::from_le_bytes(bytes)
 }
 
-/// Replaces the question in the output of a node with the question that the peer has sent.
-fn with_question(mut said: Vec<u8>, heard: &[u8]) -> Vec<u8> {
+/// Replaces the fields that can differ in the output of a node with those that the peer has sent.
+fn with_free_fields(mut said: Vec<u8>, heard: &[u8]) -> Vec<u8> {
     said[QUESTION].copy_from_slice(&heard[QUESTION]);
+    said[AFTER_MARK] = heard[AFTER_MARK];
     said
 }
 
@@ -125,7 +128,7 @@ fn an_acceptor_is_not_deceived(us: &Identity, nonce: [u8; 32], heard: &[u8]) {
         let them = identity(node.0, boot, token_of(heard), us.secret.is_some());
         let expected = talk(&them, nonce_of(heard), us, nonce).0;
         assert!(
-            heard.starts_with(&with_question(expected, heard)),
+            heard.starts_with(&with_free_fields(expected, heard)),
             "{node} would not send this: {heard:?}"
         );
     }
@@ -139,7 +142,7 @@ fn a_dialler_is_not_deceived(us: &Identity, wanted: NodeId, nonce: [u8; 32], hea
         let them = identity(node.0, boot, token_of(heard), us.secret.is_some());
         let expected = talk(us, nonce, &them, nonce_of(heard)).1;
         assert!(
-            heard.starts_with(&with_question(expected, heard)),
+            heard.starts_with(&with_free_fields(expected, heard)),
             "{node} would not send this: {heard:?}"
         );
     }
@@ -157,6 +160,8 @@ fn a_probe_is_not_deceived(heard: &[u8]) {
         let them = Identity { cluster: peer.cluster, ..them };
         let (said, found) = acceptor(&them, nonce_of(heard), &asked);
         assert!(matches!(found, Err(HandshakeError::Probe)), "{found:?}");
-        assert!(heard.starts_with(&with_question(said, heard)), "{peer:?} would not send this");
+        // A probe also identifies a node whose nonce has no mark.
+        let said = &with_free_fields(said, heard)[..NONCE.start];
+        assert!(heard.starts_with(said), "{peer:?} would not send this");
     }
 }

@@ -54,8 +54,7 @@ pub(super) async fn recover(args: &RecoverArgs) -> CliResult {
     let saved = save_survivors(&client, output.as_ref().map(|it| &*it.path), &mut stopped).await;
     let saved = saved.map_err(|error| match error {
         BackupError::Unavailable(group, _) => CliError::unknown(format!(
-            "a server of {group} runs, but does not send its data: repeat the command; if the \
-             server runs an earlier release, first restart it with this one"
+            "a server of {group} runs, but does not send its data: repeat the command"
         )),
         other => other.into(),
     });

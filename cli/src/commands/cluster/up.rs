@@ -30,8 +30,6 @@ use userio::{WriteRule, write_file_as};
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 /// Time between two updates of the status table.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
-/// Nodes of an earlier release never confirm the rollout of this one.
-const ROLLOUT_TIMEOUT: Duration = Duration::from_secs(3);
 /// A node that cannot catch up delays the first table by this much.
 const CONFIGURATION_TIMEOUT: Duration = Duration::from_secs(10);
 /// This file exists in the directory of a cluster until `cluster restore` has written all keys.
@@ -343,9 +341,6 @@ async fn start(
         }
         tokio::time::sleep(POLL_INTERVAL).await;
         nodes = client.statuses(STATUS_TIMEOUT).await;
-    }
-    if failures.is_empty() {
-        client.complete_rollout(ROLLOUT_TIMEOUT).await;
     }
     // Let the groups join only in a new cluster. In an older one, an operator may have removed some
     // groups. All groups join in one change: if this command is interrupted, the next one finds

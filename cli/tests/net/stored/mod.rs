@@ -2,8 +2,8 @@
 
 pub mod fixture;
 mod interrupted;
+mod missing_nodes;
 mod newer;
 mod releases;
-mod rollout;
 mod upgrade;
 mod versions;

@@ -94,5 +94,5 @@ fn a_node_converts_the_engine_of_the_second_release_when_it_starts() {
     sandbox.stop(node, "-KILL");
     assert_eq!((formats(), keys(&sandbox)), (vec![2], before));
     let owner = sandbox.read("data/g1-1/owner");
-    assert!(owner.contains("format = 3") && owner.contains("mixed"), "{owner}");
+    assert!(owner.contains("format = 3"), "{owner}");
 }

@@ -1,5 +1,5 @@
 //! An operator sees which release each node runs. `scripts/stored/rolling-upgrade.sh` checks the
-//! same for the programs of earlier releases.
+//! same for the program of the previous release.
 
 use crate::sandbox::{Sandbox, args, wait_until};
 use serde_json::{Value, json};

@@ -141,7 +141,6 @@ async fn faults_and_load(root: &Path, torture: &Torture, recorder: &Recorder) ->
         memcached: all.flat_map(|node| node.protocols.memcached.clone()).collect(),
     };
     let client = connect_and_join(&endpoints.native).await;
-    client.complete_rollout(TIMEOUT).await;
     let mut nemesis = Nemesis::new(nodes, recorder).await;
     let kinds = CLIENTS.iter().flat_map(|&(kind, count)| std::iter::repeat_n(kind, count));
     let progress: Vec<Arc<Progress>> = kinds.map(Progress::of).collect();

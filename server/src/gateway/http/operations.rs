@@ -48,7 +48,7 @@ pub async fn read(
     let reading = async {
         let incarnation = context.client.incarnation().await?;
         let (found, revision) = context.client.read_with_revision(key.clone(), consistency).await?;
-        let validators = issue(&context.client, incarnation, found.version, revision);
+        let validators = Validators::new(incarnation, found.version, revision);
         match found.value {
             Some(_) => Ok((found, validators)),
             None => Err(absent().with_headers(staleness_headers(&found, consistency))),
@@ -66,7 +66,7 @@ pub async fn read_at_leader(
     let reading = async {
         let incarnation = context.client.incarnation().await?;
         let (value, info) = context.client.read_with_info(key.clone()).await?.ok_or_else(absent)?;
-        Ok((value, issue(&context.client, incarnation, info.version, info.value_revision)))
+        Ok((value, Validators::new(incarnation, info.version, info.value_revision)))
     };
     observe(context, interface, "get", Some(&key), pin!(reading)).await
 }
@@ -141,21 +141,8 @@ pub async fn write(
     }
 }
 
-/// Whether the next request of a program may reach a node of release 6f36aba7.
-fn may_have_old_nodes(client: &Client, incarnation: Incarnation) -> bool {
-    incarnation.0 == 0 && client.rollout.check().is_err()
-}
-
-/// Returns validators that all nodes understand.
-fn issue(client: &Client, incarnation: Incarnation, version: u64, revision: u64) -> Validators {
-    match may_have_old_nodes(client, incarnation) {
-        true => Validators::of_version(version),
-        false => Validators::new(incarnation, version, revision),
-    }
-}
-
-/// A write has two forms, and its token belongs to the one that came first. An old node knows only
-/// the plain command.
+/// A write has two forms, and its token belongs to the one that came first. A retry may arrive
+/// through the other interface.
 async fn execute(
     client: &Client,
     interface: GatewayInterface,
@@ -163,7 +150,7 @@ async fn execute(
     token: Option<Bytes>,
 ) -> Result<Validators, Problem> {
     let incarnation = client.incarnation().await?;
-    let is_plain_first = !interface.tags_writes || may_have_old_nodes(client, incarnation);
+    let is_plain_first = !interface.tags_writes;
     for is_plain in [is_plain_first, !is_plain_first] {
         let executed = match is_plain {
             true => execute_as_command(client, op.clone(), token.clone()).await?,
@@ -195,7 +182,7 @@ async fn execute_as_batch(
     };
     let [TxnReply::Committed(results)] = &replies[..] else { return Err(unfit()) };
     let [written, read] = &results[..] else { return Err(unfit()) };
-    let validators = |key: KeyInfo| issue(client, incarnation, key.version, key.value_revision);
+    let validators = |key: KeyInfo| Validators::new(incarnation, key.version, key.value_revision);
     let validators = read.before.map(validators).unwrap_or_default();
     match written.status {
         OpStatus::Done if op.action == Action::Delete && written.before.is_none() => Err(absent()),

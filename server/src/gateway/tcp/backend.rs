@@ -103,7 +103,7 @@ impl Backend for NodeBackend {
     }
 
     fn check_extended_ops(&self) -> Result<(), String> {
-        self.store.context.client.rollout.check()
+        Ok(())
     }
 
     fn keys(
