@@ -42,13 +42,13 @@ pub mod backup;
 pub mod bench;
 pub mod client;
 mod cluster;
-mod compat;
 mod files;
 pub mod gateway;
 pub mod hosts;
 pub mod inspection;
 pub mod key_text;
 pub mod metrics;
+mod migrate;
 pub mod node;
 pub mod processes;
 pub mod ring;
@@ -88,9 +88,9 @@ pub use cluster::status::{
     status_to_json, status_to_json_with, table, table_with,
 };
 pub use cluster::storage_config::{Engine, StorageConfig};
-pub use compat::upgrade;
 pub use files::{ConfigError, DataDirError};
 pub use history::json_text;
 pub use labrpc::net::TlsFiles;
+pub use migrate::upgrade;
 pub use node::planted_bug::PlantedBug;
 pub use shardlab::operations::{DrainState, DrainStates};

@@ -4,4 +4,3 @@
 pub(crate) mod commands;
 pub(crate) mod incarnation;
 pub(crate) mod out_of_space;
-pub(crate) mod redb_engine;

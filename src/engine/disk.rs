@@ -22,7 +22,6 @@ mod space;
 mod sweep;
 
 use super::{Batch, CacheStats, Checkpoint, Engine, EngineError};
-use crate::compat::redb_engine::{self, RedbEngine};
 use cache::NodeCache;
 use commits::Committer;
 use index::IndexReader;
@@ -47,8 +46,12 @@ pub struct DiskOptions<'a> {
 
 /// An engine in one file. It needs no clean shutdown: after a crash, it opens the file as fast as
 /// ever, in the state of the last commit.
-#[derive(Clone)]
-pub struct DiskEngine(Arc<dyn Engine>);
+pub struct DiskEngine {
+    index: Arc<IndexReader>,
+    committer: Mutex<Committer>,
+    /// A copy, so that monitoring does not wait for a commit.
+    live_bytes: Mutex<u64>,
+}
 
 impl DiskEngine {
     /// Creates an engine in an empty file. [`DiskEngine::open`] accepts it after the first commit.
@@ -73,7 +76,7 @@ impl DiskEngine {
     }
 
     /// Opens an existing file. Everything in it is durable on return. Damage to rows shows only
-    /// when they are read. The file of an earlier release keeps its format.
+    /// when they are read.
     ///
     /// # Errors
     /// [`EngineError`].
@@ -92,12 +95,9 @@ impl DiskEngine {
         let header = header::recover(&*file, options.name, tuning)?;
         match header.first().copied().unwrap_or(FORMAT) {
             FORMAT => DiskEngine::on(file, options, tuning, |file| Manifest::read(file, &header)),
-            redb_engine::FORMAT => {
-                Ok(DiskEngine(Arc::new(RedbEngine::open(file, options, &header)?)))
-            }
             other => Err(EngineError::WrongOwner {
                 file: options.name.into(),
-                found: format!("a newer release with engine format {other}"),
+                found: format!("another release with engine format {other}"),
                 expected: format!("a release with engine format {FORMAT}"),
             }),
         }
@@ -120,65 +120,9 @@ impl DiskEngine {
         let live_bytes = Mutex::new(manifest.usage.live_bytes());
         let index = Arc::new(IndexReader { records, cache: NodeCache::new(cache_bytes).into() });
         let committer = Committer::new(index.clone(), manifest, tuning.clone())?.into();
-        Ok(DiskEngine(Arc::new(SegmentEngine { index, committer, live_bytes })))
-    }
-}
-
-impl Engine for DiskEngine {
-    fn checkpoint(&self) -> Result<Checkpoint, EngineError> {
-        self.0.checkpoint()
+        Ok(DiskEngine { index, committer, live_bytes })
     }
 
-    fn commit(&self, batch: &Batch) -> Result<Checkpoint, EngineError> {
-        self.0.commit(batch)
-    }
-
-    fn commit_within(&self, batch: &Batch, room: u64) -> Result<Option<Checkpoint>, EngineError> {
-        self.0.commit_within(batch, room)
-    }
-
-    fn commit_unless_full(&self, batch: &Batch) -> Result<Option<Checkpoint>, EngineError> {
-        self.0.commit_unless_full(batch)
-    }
-
-    fn reclaim_within(&self, room: u64, is_scarce: bool) -> Result<bool, EngineError> {
-        self.0.reclaim_within(room, is_scarce)
-    }
-
-    fn cache_stats(&self) -> CacheStats {
-        self.0.cache_stats()
-    }
-
-    fn reclaim_space(&self) -> Result<bool, EngineError> {
-        self.0.reclaim_space()
-    }
-
-    fn live_bytes(&self) -> u64 {
-        self.0.live_bytes()
-    }
-
-    fn verify_space(&self) -> Result<(), EngineError> {
-        self.0.verify_space()
-    }
-
-    fn pin(&self) -> Box<dyn Send> {
-        self.0.pin()
-    }
-
-    fn has_earlier_format(&self) -> bool {
-        self.0.has_earlier_format()
-    }
-}
-
-/// The engine for the current format.
-struct SegmentEngine {
-    index: Arc<IndexReader>,
-    committer: Mutex<Committer>,
-    /// A copy, so that monitoring does not wait for a commit.
-    live_bytes: Mutex<u64>,
-}
-
-impl SegmentEngine {
     /// Nothing runs after a failure: it is unknown which commit the file has.
     fn run<T>(
         &self,
@@ -193,7 +137,7 @@ impl SegmentEngine {
     }
 }
 
-impl Engine for SegmentEngine {
+impl Engine for DiskEngine {
     fn checkpoint(&self) -> Result<Checkpoint, EngineError> {
         self.run(|committer| Ok(committer.checkpoint()))
     }

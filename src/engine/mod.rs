@@ -38,7 +38,7 @@ pub(crate) use disk::header::have_same_commit;
 pub use disk::{DiskEngine, DiskOptions, ReadOnly};
 pub use table::{AnyTable, Changes, RowValue, Table};
 pub use types::{Batch, CacheStats, Checkpoint, EngineError, Label, Malformed, TableId};
-pub use view::ReadView;
+pub use view::{Health, ReadView, RowSource, Rows};
 
 use labrpc::{Tuning, lock};
 use memory::MemoryState;
@@ -110,12 +110,6 @@ pub trait Engine: Send + Sync {
     /// only its content, which is not enough for a second reader of the file.
     fn pin(&self) -> Box<dyn Send> {
         Box::new(self.checkpoint())
-    }
-
-    /// Whether the file has the format of an earlier release. To convert it, copy its [`stream`]
-    /// into a new engine.
-    fn has_earlier_format(&self) -> bool {
-        false
     }
 }
 

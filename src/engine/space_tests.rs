@@ -165,16 +165,11 @@ fn a_commit_writes_only_the_new_part_of_a_head_that_shifts() {
 }
 
 #[test]
-fn a_program_can_commit_to_an_earlier_format_and_a_newer_one_is_refused() {
-    let [_, (content, _)] = small_files();
-    let file = File(Arc::new(Mutex::new(content)));
-    let engine = DiskEngine::open(Box::new(file.clone()), OPTIONS).unwrap();
-    assert!(engine.has_earlier_format());
-    let added = changes([(0, Some(Bytes::new()))].into_iter());
-    assert_eq!(rows(&engine.commit(&added).unwrap().view).len(), 13);
+fn a_file_with_another_format_is_refused() {
+    let file = File(Arc::new(Mutex::new(small_file().0)));
     disk::header::write(&file, &[3]).unwrap();
     let error = DiskEngine::open(Box::new(file), OPTIONS).err().unwrap().to_string();
-    assert!(error.contains("a newer release with engine format 3"), "{error}");
+    assert!(error.contains("another release with engine format 3"), "{error}");
 }
 
 #[test]

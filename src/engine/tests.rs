@@ -6,10 +6,8 @@ mod space;
 
 use super::stream::{self, Encoder, Loader};
 use super::*;
-use crate::compat::redb_engine::{RedbEngine, pages::Pages};
 use bytes::Bytes;
 use labrpc::{BlockingFile, DiskError, Index, Rng, lock};
-use redb::StorageBackend;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::{Arc, Mutex};
@@ -194,15 +192,9 @@ fn the_file_of_another_owner_is_refused() {
     assert!(matches!(other.checkpoint(), Err(EngineError::WrongOwner { .. })));
 }
 
-/// For each format, a file with a branch, several leaves, and the remains of earlier commits.
-fn small_files() -> [(Vec<u8>, Checkpoint); 2] {
+/// A file with a branch, several leaves, and the remains of earlier commits.
+fn small_file() -> (Vec<u8>, Checkpoint) {
     let (engine, file) = small_parts();
-    let earlier = File::default();
-    let redb = RedbEngine::create(Box::new(earlier.clone()), OPTIONS).unwrap();
-    [small_file(&engine, &file), small_file(&redb, &earlier)]
-}
-
-fn small_file(engine: &dyn Engine, file: &File) -> (Vec<u8>, Checkpoint) {
     for index in 1..=2 {
         let values = (0..12).map(|nth| (format!("{nth:02}"), vec![index as u8 * 16 + nth; 500]));
         engine.commit(&batch(index, values)).unwrap();
@@ -233,110 +225,24 @@ fn is_noticed(content: Vec<u8>, expected: &(Label, Bytes, Rows)) -> bool {
 
 #[test]
 fn no_flipped_byte_causes_a_panic_or_a_wrong_value() {
-    for (content, last) in small_files() {
-        let expected = (last.label, last.head, rows(&last.view));
-        assert!(!is_noticed(content.clone(), &expected));
-        let noticed = (0..content.len()).filter(|at| {
-            let mut damaged = content.clone();
-            damaged[*at] ^= 1 << (at % 8);
-            is_noticed(damaged, &expected)
-        });
-        // The other bytes are unused, or in one copy of the header.
-        assert!(noticed.count() > 12 * 500);
-    }
+    let (content, last) = small_file();
+    let expected = (last.label, last.head, rows(&last.view));
+    assert!(!is_noticed(content.clone(), &expected));
+    let noticed = (0..content.len()).filter(|at| {
+        let mut damaged = content.clone();
+        damaged[*at] ^= 1 << (at % 8);
+        is_noticed(damaged, &expected)
+    });
+    // The other bytes are unused, or in one copy of the header.
+    assert!(noticed.count() > 12 * 500);
 }
 
 #[test]
 fn no_truncation_causes_a_panic_or_a_wrong_value() {
-    for (content, last) in small_files() {
-        let expected = (last.label, last.head, rows(&last.view));
-        let noticed =
-            (0..content.len()).filter(|len| is_noticed(content[..*len].to_vec(), &expected));
-        assert!(noticed.count() > 12 * 500);
-    }
-}
-
-type Hook = Arc<Mutex<Option<Box<dyn FnMut(&str) -> Result<(), DiskError> + Send>>>>;
-
-/// A file that runs a hook right after each operation, except those of the hook itself.
-struct Hooked(File, Hook);
-
-impl Hooked {
-    fn pages() -> (Pages, Hook) {
-        let hook = Hook::default();
-        let file = Box::new(Hooked(File::default(), hook.clone()));
-        (Pages::create(file, "state", Arc::default()), hook)
-    }
-
-    fn run_hook(&self, operation: &str) -> Result<(), DiskError> {
-        let Some(mut hook) = lock(&self.1).take() else { return Ok(()) };
-        let result = hook(operation);
-        *lock(&self.1) = Some(hook);
-        result
-    }
-}
-
-impl BlockingFile for Hooked {
-    fn size(&self) -> Result<u64, DiskError> {
-        self.0.size()
-    }
-
-    fn read_at(&self, offset: u64, buffer: &mut [u8]) -> Result<bool, DiskError> {
-        let is_complete = self.0.read_at(offset, buffer)?;
-        self.run_hook("read").map(|()| is_complete)
-    }
-
-    fn write_at(&self, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
-        self.0.write_at(offset, bytes)?;
-        self.run_hook("write")
-    }
-
-    fn sync(&self) -> Result<(), DiskError> {
-        self.run_hook("sync")
-    }
-}
-
-/// `redb` syncs when the file grows, and a reader may write out a page at that moment. If the write
-/// could overtake the sync, the sync would drop its checksum.
-#[test]
-fn writes_and_syncs_exclude_each_other() {
-    let (pages, hook) = Hooked::pages();
-    let other = pages.clone();
-    let (sender, seen) = std::sync::mpsc::channel();
-    *lock(&hook) = Some(Box::new(move |operation| {
-        sender.send(format!("{operation} {}", other.is_locked())).unwrap();
-        Ok(())
-    }));
-    pages.write(4_096, &[1; 4_096]).unwrap();
-    pages.sync_data().unwrap();
-    assert_eq!(Vec::from_iter(seen.try_iter()), ["write true", "write true", "sync true"]);
-    assert!(!pages.is_locked());
-}
-
-#[test]
-fn a_new_page_is_intact_if_a_sync_overtakes_its_read() {
-    let (pages, hook) = Hooked::pages();
-    pages.write(4_096, &[1; 4_096]).unwrap();
-    let other = pages.clone();
-    *lock(&hook) = Some(Box::new(move |_| {
-        other.sync_data().unwrap();
-        Ok(())
-    }));
-    pages.read(4_096, &mut [0; 4_096]).unwrap();
-}
-
-#[test]
-fn no_header_is_written_after_a_failed_sync() {
-    let (pages, hook) = Hooked::pages();
-    pages.write(4_096, &[1; 4_096]).unwrap();
-    *lock(&hook) = Some(Box::new(|operation| match operation {
-        "sync" => Err(DiskError::Failed("state".into())),
-        _ => Ok(()),
-    }));
-    pages.sync_data().unwrap_err();
-    *lock(&hook) = Some(Box::new(|operation| panic!("a {operation} follows the failed sync")));
-    pages.write(0, &[1; 8]).unwrap();
-    pages.sync_data().unwrap_err();
+    let (content, last) = small_file();
+    let expected = (last.label, last.head, rows(&last.view));
+    let noticed = (0..content.len()).filter(|len| is_noticed(content[..*len].to_vec(), &expected));
+    assert!(noticed.count() > 12 * 500);
 }
 
 #[test]

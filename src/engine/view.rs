@@ -11,10 +11,10 @@ use std::sync::{Arc, OnceLock, atomic::AtomicU64, atomic::Ordering::Relaxed};
 const ROW_OVERHEAD: u64 = 224;
 
 /// Keys with their values, in order.
-pub(crate) type Rows<'a> = Box<dyn Iterator<Item = (Bytes, Bytes)> + 'a>;
+pub type Rows<'a> = Box<dyn Iterator<Item = (Bytes, Bytes)> + 'a>;
 
 /// The rows behind a view. After a failure, a source reports it to its [`Health`] and omits rows.
-pub(crate) trait RowSource: Send + Sync {
+pub trait RowSource: Send + Sync {
     fn get(&self, table: TableId, key: &[u8]) -> Option<Bytes>;
     fn range(&self, table: TableId, from: Bound<Bytes>) -> Rows<'_>;
     /// All rows of a table that no damage hides. Damage is no failure here.
@@ -33,12 +33,14 @@ pub(crate) trait RowSource: Send + Sync {
 
 /// What all views of one engine share.
 #[derive(Debug, Default)]
-pub(crate) struct Health {
+pub struct Health {
     failure: OnceLock<EngineError>,
     bytes_read: AtomicU64,
 }
 
 impl Health {
+    /// # Errors
+    /// The first failure.
     pub fn check(&self) -> Result<(), EngineError> {
         self.failure.get().map_or(Ok(()), |error| Err(error.clone()))
     }
@@ -63,7 +65,8 @@ pub struct ReadView {
 }
 
 impl ReadView {
-    pub(crate) fn new(source: impl RowSource + 'static, health: Arc<Health>) -> ReadView {
+    /// A view of these rows. The source must report its failures to `health`.
+    pub fn new(source: impl RowSource + 'static, health: Arc<Health>) -> ReadView {
         ReadView { source: Some(Arc::new(source)), health }
     }
 

@@ -75,7 +75,6 @@ const AREAS: &[Area] = &[
             "src/compat/commands.rs",
             "src/compat/incarnation.rs",
             "src/compat/out_of_space.rs",
-            "src/compat/ring_ids.rs",
         ],
         may_name: &["labgob", "labrpc", "shardlab"],
         world: World::Pure,

@@ -46,6 +46,7 @@ fn a_saved_configuration_keeps_its_comments_its_spelling_and_its_file() {
         fs::set_permissions(&file, fs::Permissions::from_mode(0o640)).unwrap();
         let mut config = ClusterConfig::load(&link).unwrap();
         config.save(&link).unwrap();
+        let old = old.trim_start_matches('\u{feff}').replace("\r\n", "\n");
         assert_eq!(sandbox.read("file.toml"), old);
         config.add_named("m3", "127.0.0.1:3", sandbox.root.join("m3"), true).unwrap();
         config.remove(NodeId(2));

@@ -164,7 +164,7 @@ fn the_ring_of_each_release_serves_its_values_and_siblings() {
     let rings: Vec<_> = Fixture::all(".tar.gz").into_iter().filter(Fixture::is_ring).collect();
     assert!(!rings.is_empty());
     for (fixture, engine) in rings.iter().flat_map(|it| [(it, "memory"), (it, "disk")]) {
-        let mut sandbox = Sandbox::for_ring("compat-ring");
+        let mut sandbox = Sandbox::for_ring("stored-ring");
         fixture.unpack(&sandbox, "ring");
         sandbox.start_cluster(&args(&format!("ring up --dir ring --engine {engine}")), "up");
         assert_serves(&sandbox, fixture);
@@ -176,7 +176,7 @@ fn each_backup_of_a_ring_restores_its_values_and_siblings() {
     let backups = Fixture::all(".ring-backup");
     assert!(!backups.is_empty());
     for fixture in backups {
-        let mut sandbox = Sandbox::for_ring("compat-ring-backup");
+        let mut sandbox = Sandbox::for_ring("stored-ring-backup");
         sandbox.start_cluster(&args("ring up --nodes 3 --dir ring"), "up");
         let file = fixture.file("ring-backup");
         sandbox.run_ok(&["ring", "restore", file.to_str().unwrap(), "--dir", "ring"]);

@@ -158,8 +158,7 @@ impl Directory {
                 ));
             }
             Some(bytes) => {
-                let boots = unframe(&bytes).or_else(|| without_tokens(&bytes));
-                boots.ok_or_else(|| invalid(&format!("`{BOOTS}` is damaged")))?
+                unframe(&bytes).ok_or_else(|| invalid(&format!("`{BOOTS}` is damaged")))?
             }
         };
         if !boots.add(token) {
@@ -433,12 +432,6 @@ fn unframe<T: for<'a> Deserialize<'a>>(bytes: &[u8]) -> Option<T> {
     let frame = frame::parse(bytes, bytes.len()).ok()?;
     let is_whole = frame.size == bytes.len();
     is_whole.then(|| labgob::decode(frame.payload).ok()).flatten()
-}
-
-/// Decodes a file of an earlier release: it contains only the number of the latest boot, as text.
-fn without_tokens(bytes: &[u8]) -> Option<BootHistory> {
-    let number = str::from_utf8(bytes).ok()?.trim_end().parse().ok()?;
-    Some(BootHistory::starting_with(number, 0))
 }
 
 /// The name of the file that a failed operation did not find.

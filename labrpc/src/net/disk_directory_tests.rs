@@ -84,9 +84,6 @@ fn boots_are_counted_and_a_damaged_file_is_an_error() {
     }
     fs::write(&file, intact).unwrap();
     assert_eq!(count(10).unwrap().latest().boot, 4);
-    fs::write(&file, "9\n").unwrap();
-    let latest = Incarnation { boot: 10, token: 11 };
-    assert_eq!(count(11).unwrap().latest(), latest, "an earlier release has counted 9 boots");
 }
 
 #[test]

@@ -32,7 +32,6 @@ futures = { version = "0.3", default-features = false, features = ["std", "async
 kvapi = { path = "../../lib/kvapi" }
 labgob = { path = "../../labgob" }
 labrpc = { path = "../../labrpc", default-features = false, features = ["sim"] }
-redb = { version = "=4.6.0", features = ["cache_metrics"] }
 rpds = { version = "1", default-features = false, features = ["std"] }
 serde = { version = "1", features = ["derive"] }
 thiserror = "2"

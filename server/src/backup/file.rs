@@ -6,15 +6,14 @@ use super::ring::RingSummary;
 use super::{BackupError, Coverage, Summary};
 use crate::client::Client;
 use crate::cluster::status::DiskSpace;
-use crate::compat::backup::inventory_without;
 use crate::files::format::describe_newer;
+use crate::migrate;
 use bytes::Bytes;
 use labgob::frame::{self, FrameError};
 use serde::{Deserialize, Serialize};
 use shardlab::operations::{Inventory, SavedKey};
 use shardlab::ring::Object;
-use shardlab::shardmaster::{MAX_SHARDS, ShardId};
-use std::collections::BTreeSet;
+use shardlab::shardmaster::MAX_SHARDS;
 use std::fs::File;
 use std::io::{self, BufReader, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
@@ -35,16 +34,17 @@ const NODE_RESERVE: u64 = 4 << 20;
 pub enum Part {
     Header(String),
     Keys(Vec<SavedKey>),
-    /// The end in format 1, which has all shards.
-    End(Summary),
-    /// The end in format 2, which lacks these shards.
-    PartialEnd(Summary, BTreeSet<ShardId>),
+    // A part is encoded with the position of its variant. Only `migrate` reads these two.
+    Reserved2(Reserved),
+    Reserved3(Reserved),
     /// The keys of a ring, each with its siblings and their past.
     Objects(Vec<(Bytes, Object)>),
     RingEnd(RingSummary),
-    /// The end since format 3.
-    InventoryEnd(Summary, Inventory),
+    End(Summary, Inventory),
 }
+
+#[derive(Serialize, Deserialize)]
+pub enum Reserved {}
 
 /// How much of a backup is written.
 #[derive(Clone, Copy, Default)]
@@ -95,7 +95,7 @@ impl BackupWriter {
     /// Writes the end, and makes the file durable.
     pub fn finish(mut self, cluster: u64, inventory: Inventory) -> Result<Coverage, BackupError> {
         let summary = Summary { cluster, shards: inventory.shards, ..self.position.summary };
-        self.write(&Part::InventoryEnd(summary, inventory.clone()))?;
+        self.write(&Part::End(summary, inventory.clone()))?;
         self.sync().map(|()| Coverage::new(summary, inventory))
     }
 
@@ -240,8 +240,8 @@ impl BackupReader {
             }
         };
         self.parts += 1;
-        match labgob::decode::<(u64, Part)>(payload) {
-            Ok((found, part)) if found == number => Ok(part),
+        match labgob::decode(payload).ok().or_else(|| migrate::backup::upgrade(payload)) {
+            Some((found, part)) if found == number => Ok(part),
             _ => Err(self.damaged(format!("part {number} is missing"))),
         }
     }
@@ -256,11 +256,7 @@ pub fn examine(path: &Path) -> Result<Coverage, BackupError> {
     let (summary, inventory) = loop {
         match reader.next_part()? {
             Part::Keys(keys) => count(&mut counted, &keys),
-            Part::End(summary) => break (summary, inventory_without(summary, &BTreeSet::new())),
-            Part::PartialEnd(summary, missing) => {
-                break (summary, inventory_without(summary, &missing));
-            }
-            Part::InventoryEnd(summary, inventory) => break (summary, inventory),
+            Part::End(summary, inventory) => break (summary, inventory),
             Part::Header(_) => return Err(reader.damaged("it has two headers")),
             Part::Objects(_) | Part::RingEnd(_) => return Err(reader.damaged("it mixes stores")),
         }

@@ -68,7 +68,7 @@ fn restore_keys<'a>(
                 | Part::Header(_)
                 | Part::End(_)
                 | Part::PartialEnd(..)
-                | Part::InventoryEnd(..),
+                | Part::End(..),
             ) => None,
             Err(error) => Some(Err(error)),
         });

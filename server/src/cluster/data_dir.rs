@@ -5,7 +5,6 @@
 //! pid      the process id of the node, which locks this file while it runs
 //! log      the output of the node, if it was started in the background
 //! disk/    the files of the Raft server
-//! upgrade/ the new `owner` and `disk`, during `cluster upgrade`
 //! ```
 //!
 //! A node has run before if and only if there is an `owner`. If there is an `owner`, but `disk` is
@@ -13,8 +12,9 @@
 //! acknowledged (thesis 3.8).
 
 use super::config::{ClusterConfig, NodeConfig, NodeRole};
-use crate::files::format::{FORMAT, NODE_FORMAT, UPGRADE_PAGE, describe_newer, format_of};
-use crate::files::{DISK, DataDirError, PID, PidLock, lock_pid};
+use crate::files::format::{NODE_FORMAT, describe_newer, format_of};
+use crate::files::{DISK, DataDirError, PID, PidLock, deserialize_toml, lock_pid};
+use crate::migrate::{self, keys};
 use labrpc::NodeId;
 use labrpc::net::create_dir_durably;
 use serde::{Deserialize, Serialize};
@@ -24,11 +24,6 @@ use std::path::{Path, PathBuf};
 use userio::text::{self, TextLimits};
 
 pub(crate) const IDENTITY: &str = "owner";
-/// What an earlier release leaves behind if it is interrupted while it writes [`IDENTITY`].
-const IDENTITY_DRAFT: &str = "owner.draft";
-pub(crate) const STAGED: &str = "upgrade";
-/// The extension of the files that `cluster upgrade` has replaced.
-pub(crate) const RETIRED: &str = "format-1";
 /// The files that `labrpc::net::Host` can write to `disk` before the node records its identity.
 const FIRST_DISK_FILES: [&str; 5] =
     ["BOOTS", "BOOTS.draft", "PEERS", "PEERS.draft", "PEERS.damaged"];
@@ -40,12 +35,10 @@ pub struct NodeIdentity {
     pub format: u32,
     pub cluster: u64,
     pub node: NodeId,
-    #[serde(alias = "part")]
     pub role: NodeRole,
     pub shards: u32,
     /// The initial members of the node's group, including the node. Empty if the node joined an
     /// existing group.
-    #[serde(alias = "founders", alias = "servers")]
     pub initial_members: Vec<NodeId>,
 }
 
@@ -135,13 +128,8 @@ impl DataDir {
             .map_err(|error| DataDirError::Io { path: self.path.clone(), error })
     }
 
-    /// Records today's format. Call this before the node writes to its log or its engine.
-    pub(crate) fn raise_format(&self) -> Result<(), DataDirError> {
-        if self.identity.format == NODE_FORMAT {
-            return Ok(());
-        }
-        write_identity(&self.path, &NodeIdentity { format: NODE_FORMAT, ..self.identity.clone() })
-            .map_err(|error| DataDirError::Io { path: self.path.clone(), error })
+    pub(crate) fn identity(&self) -> &NodeIdentity {
+        &self.identity
     }
 
     /// Checks that a data directory is new, or has the format of this release. Changes nothing.
@@ -149,35 +137,12 @@ impl DataDir {
     /// # Errors
     /// [`DataDirError::WrongIdentity`] for an earlier or newer format, and during an upgrade.
     pub fn check_format(path: &Path) -> Result<(), DataDirError> {
-        let upgrade = || {
-            let cluster = path.parent().filter(|dir| dir.join("cluster.toml").exists());
-            let cluster =
-                cluster.map(|dir| if dir == Path::new("") { Path::new(".") } else { dir });
-            let cluster = cluster.map_or("DIR".into(), Path::to_string_lossy);
-            let cluster = shlex::try_quote(&cluster).unwrap_or("DIR".into());
-            format!("`shardlab cluster upgrade --dir {cluster}` (see {UPGRADE_PAGE})")
-        };
         let difference = match format_in(path) {
-            Some(found) if found > NODE_FORMAT => describe_newer(found, NODE_FORMAT),
-            Some(found) if found < FORMAT => format!(
-                "format {found} of an earlier release; stop all nodes, and convert the cluster \
-                 with {}",
-                upgrade()
-            ),
-            None if path.join(STAGED).exists() => {
-                format!("an earlier format, and its upgrade has not finished; run {}", upgrade())
-            }
-            None if !path.join(DISK).exists()
-                && path.join(DISK).with_extension(RETIRED).exists() =>
-            {
-                format!(
-                    "format 1, and has only the files from before its upgrade; to use them, remove \
-                     `.{RETIRED}` from their names on all nodes (see {UPGRADE_PAGE})"
-                )
-            }
-            _ => return Ok(()),
+            Some(found) if found > NODE_FORMAT => Some(describe_newer(found, NODE_FORMAT)),
+            found => migrate::data_dir::missing_upgrade(path, found),
         };
-        Err(DataDirError::WrongIdentity { path: path.into(), difference })
+        let wrong = |difference| DataDirError::WrongIdentity { path: path.into(), difference };
+        difference.map(wrong).map_or(Ok(()), Err)
     }
 
     /// Returns whether a node has run with this data directory.
@@ -230,7 +195,7 @@ fn check(path: &Path, identity: &NodeIdentity) -> Result<Option<NodeIdentity>, D
 
 /// Returns whether a directory has files other than the leftovers of an interrupted first start.
 fn has_other_files(path: &Path) -> io::Result<bool> {
-    let others = has_others(path, &["log", PID, IDENTITY_DRAFT, DISK])?;
+    let others = has_others(path, &["log", PID, migrate::data_dir::IDENTITY_DRAFT, DISK])?;
     Ok(others || has_others(&path.join(DISK), &FIRST_DISK_FILES)?)
 }
 
@@ -269,7 +234,9 @@ pub(crate) fn read_identity_file(path: &Path) -> Result<Option<NodeIdentity>, Da
         Err(missing) if missing.kind() == ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(unreadable(error.to_string())),
     };
-    toml::from_str(&text).map(Some).map_err(|error| unreadable(error.message().replace('\n', ", ")))
+    deserialize_toml(&text, keys::OF_OWNER)
+        .map(Some)
+        .map_err(|error| unreadable(error.message().replace('\n', ", ")))
 }
 
 /// Writes the file atomically and durably.

@@ -9,6 +9,7 @@ use super::protocol_config::{MemcachedConfig, ProtocolAddresses, RedisConfig};
 use super::storage_config::StorageConfig;
 use crate::files::format;
 use crate::files::{ConfigError, TomlLayout, parse_toml};
+use crate::migrate::keys;
 use labrpc::NodeId;
 use labrpc::net::TlsFiles;
 use serde::{Deserialize, Serialize};
@@ -22,13 +23,11 @@ struct TomlConfig {
     cluster: u64,
     #[serde(default = "default_shards")]
     shards: u32,
-    /// Absent in the files of formats 1 and 2 that releases without this key have written. Their
-    /// keys do not conflict: those of format 1 are aliases.
     #[serde(skip_serializing_if = "Option::is_none")]
     format: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     secret_file: Option<String>,
-    #[serde(alias = "me", skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     this_node: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     tls: Option<TomlTls>,
@@ -44,7 +43,7 @@ struct TomlConfig {
     storage: StorageConfig,
     #[serde(default)]
     node: Vec<TomlNode>,
-    #[serde(default, alias = "gone", skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     removed: Vec<TomlRemovedNode>,
 }
 
@@ -75,7 +74,7 @@ const fn default_shards() -> u32 {
 #[serde(deny_unknown_fields)]
 struct TomlNode {
     name: String,
-    #[serde(alias = "part", skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     role: Option<NodeRole>,
     #[serde(skip_serializing_if = "Option::is_none")]
     id: Option<u32>,
@@ -104,7 +103,7 @@ struct TomlNode {
 #[serde(deny_unknown_fields)]
 struct TomlRemovedNode {
     name: String,
-    #[serde(alias = "part", skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     role: Option<NodeRole>,
     #[serde(skip_serializing_if = "Option::is_none")]
     id: Option<u32>,
@@ -182,7 +181,7 @@ impl ClusterDocument {
     }
 
     fn parse(text: &str, base: &Path) -> Result<ClusterDocument, String> {
-        let file: TomlConfig = parse_toml(text, "docs/reference/cluster.md")?;
+        let file: TomlConfig = parse_toml(text, "docs/reference/cluster.md", keys::OF_CONFIG)?;
         let TomlConfig {
             cluster,
             shards,
@@ -247,7 +246,7 @@ impl ClusterDocument {
         };
         let layout = TomlLayout {
             identity: "name",
-            aliases: &[("this_node", "me"), ("removed", "gone"), ("role", "part")],
+            renamed: keys::OF_CONFIG,
             normalize: &|text| {
                 Some(print(&ClusterDocument::parse(text, base).ok()?, format::format_of(text)))
             },

@@ -1,10 +1,10 @@
 //! Reads the configuration files of both stores, and the secrets that they name.
 
 use super::format;
+use crate::migrate::keys::{self, RenamedKeys};
 use labrpc::net::{Secret, Tls, TlsError, TlsFiles};
 use serde::de::DeserializeOwned;
 use std::path::Path;
-use userio::text::{self, TextLimits};
 
 /// Why a configuration cannot be used, in one line.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -38,22 +38,13 @@ pub(crate) fn read_secret(path: &Path) -> Result<Secret, ConfigError> {
 }
 
 /// Parses a file. The error is one line, which refers to the `page` about its format.
-pub(crate) fn parse_toml<T: DeserializeOwned>(text: &str, page: &str) -> Result<T, String> {
-    parse_toml_without(text, page, &[])
-}
-
-/// Like [`parse_toml`], but leaves these keys of the top level to another reader.
-pub(crate) fn parse_toml_without<T: DeserializeOwned>(
+pub(crate) fn parse_toml<T: DeserializeOwned>(
     text: &str,
     page: &str,
-    keys: &[&str],
+    renamed: RenamedKeys,
 ) -> Result<T, String> {
     format::check_config(text)?;
-    let parsed = toml::de::DeTable::parse(text).and_then(|mut table| {
-        keys.iter().for_each(|key| _ = table.get_mut().remove(*key));
-        T::deserialize(toml::de::Deserializer::from(table))
-    });
-    parsed.map_err(|error| {
+    deserialize_toml(text, renamed).map_err(|error| {
         let line = error.span().map(|span| text[..span.start].matches('\n').count() + 1);
         // Text from a web page has spaces and quotes that only look like those of TOML.
         let source = line.and_then(|line| text.lines().nth(line - 1)?.split('#').next());
@@ -67,11 +58,11 @@ pub(crate) fn parse_toml_without<T: DeserializeOwned>(
     })
 }
 
-/// The text of a file that will be written again. A file in UTF-8 keeps its mark and line ends.
-pub(crate) fn read_to_rewrite(path: &Path) -> std::io::Result<String> {
-    let bytes = text::read_bytes(path, TextLimits::SMALL.file)?;
-    match str::from_utf8(&bytes) {
-        Ok(text) if !text.contains('\0') && !text.contains("\n\u{feff}") => Ok(text.into()),
-        _ => text::decode(&bytes),
-    }
+pub(crate) fn deserialize_toml<T: DeserializeOwned>(
+    text: &str,
+    renamed: RenamedKeys,
+) -> Result<T, toml::de::Error> {
+    let mut table = toml::de::DeTable::parse(text)?;
+    keys::upgrade(table.get_mut(), renamed);
+    T::deserialize(toml::de::Deserializer::from(table))
 }

@@ -1,19 +1,18 @@
 //! Saves a configuration as an edit of its file, so that the operator's comments, order and
 //! spelling stay. This module does not know what the keys mean.
 
-use super::config::read_to_rewrite;
+use crate::migrate::keys::RenamedKeys;
 use std::io;
 use std::path::Path;
 use toml_edit::{ArrayOfTables, Decor, DocumentMut, Item, RawString, Table, TableLike};
-
-const BYTE_ORDER_MARK: &str = "\u{feff}";
+use userio::text::{self, TextLimits};
 
 /// What an edit must know about a kind of file.
 pub(crate) struct TomlLayout<'a> {
     /// The key that identifies a table in an array.
     pub identity: &'a str,
-    /// Keys with their earlier names.
-    pub aliases: &'a [(&'a str, &'a str)],
+    /// The file keeps the name that it uses for each of these keys.
+    pub renamed: RenamedKeys,
     /// Reads a text, and prints it as a new file would have it. `None` if it is invalid.
     pub normalize: &'a dyn Fn(&str) -> Option<String>,
 }
@@ -23,7 +22,7 @@ impl TomlLayout<'_> {
     pub fn save(&self, path: &Path, new: &str) -> io::Result<()> {
         // A link stays a link.
         let path = path.canonicalize().unwrap_or_else(|_| path.into());
-        let edited = read_to_rewrite(&path).ok().and_then(|old| self.edit(&old, new));
+        let edited = text::read(&path, TextLimits::SMALL).ok().and_then(|old| self.edit(&old, new));
         userio::write_file(&path, edited.as_deref().unwrap_or(new))
     }
 
@@ -33,13 +32,7 @@ impl TomlLayout<'_> {
         let (mut file, before) = (parse(old)?, parse(&(self.normalize)(old)?)?);
         let mut orphans = String::new();
         self.edit_table(file.as_table_mut(), &*before, &*parse(new)?, &mut orphans);
-        let mut text = (file.to_string() + &orphans).replace("\r\n", "\n");
-        if old.contains("\r\n") {
-            text = text.replace('\n', "\r\n");
-        }
-        if old.starts_with(BYTE_ORDER_MARK) && !text.starts_with(BYTE_ORDER_MARK) {
-            text.insert_str(0, BYTE_ORDER_MARK);
-        }
+        let text = file.to_string() + &orphans;
         // The meaning matters more than the comments.
         ((self.normalize)(&text)? == (self.normalize)(new)?).then_some(text)
     }
@@ -133,8 +126,8 @@ impl TomlLayout<'_> {
     }
 
     fn spelling<'a>(&'a self, file: &dyn TableLike, key: &'a str) -> &'a str {
-        let alias = self.aliases.iter().find(|(new, old)| *new == key && file.contains_key(old));
-        alias.map_or(key, |(_, old)| old)
+        let used = self.renamed.iter().find(|(new, old)| *new == key && file.contains_key(old));
+        used.map_or(key, |(_, old)| old)
     }
 }
 

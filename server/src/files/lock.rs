@@ -36,6 +36,14 @@ pub enum DataDirError {
         .path.display()
     )]
     NoDisk { path: PathBuf },
+    #[error(
+        "not enough disk space to convert the state in `{}` to this release's format; free up space \
+         for a second copy of the state, and start the node again",
+        .path.display()
+    )]
+    NoSpaceToConvert { path: PathBuf },
+    #[error("cannot convert the state in `{}`: {error}", .path.display())]
+    NotConverted { path: PathBuf, error: shardlab::engine::EngineError },
     #[error("the node is already running: process {pid} has locked the data directory `{}`", .path.display())]
     Locked { path: PathBuf, pid: String },
     #[error("cannot use `{}`: {error}; {}", .path.display(), advice(.error))]

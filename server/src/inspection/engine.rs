@@ -1,10 +1,9 @@
 //! Reads the file of a disk engine, which may be too large for memory and may be in use.
 
 use super::DiskProblem;
+use crate::migrate::redb_engine::checkpoint_of_any_format;
 use labrpc::DiskError;
-use shardlab::engine::{
-    Checkpoint, DiskEngine, DiskOptions, Engine, EngineError, HEADERS_END, ReadOnly,
-};
+use shardlab::engine::{Checkpoint, DiskOptions, EngineError, HEADERS_END, ReadOnly};
 use std::fs::File;
 use std::io::ErrorKind;
 use std::os::unix::fs::FileExt;
@@ -31,7 +30,7 @@ pub(super) fn open(disk: &Path, name: &str, owner: &str) -> Result<Checkpoint, E
         _ => Err(failed.clone()),
     };
     let options = DiskOptions { name, owner, cache_bytes: CACHE_BYTES };
-    DiskEngine::open(Box::new(ReadOnly(read)), options)?.checkpoint()
+    checkpoint_of_any_format(Box::new(ReadOnly(read)), options)
 }
 
 pub(super) fn problem(name: &str, error: &EngineError) -> DiskProblem {

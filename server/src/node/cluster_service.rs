@@ -19,6 +19,7 @@ use crate::files::{ConfigError, DataDirError};
 use crate::gateway::http::{Access, ClientLimits, WriteTurns};
 use crate::gateway::{Context, Gateway, Listeners};
 use crate::metrics::{self, Metrics};
+use crate::migrate;
 use crate::stop::{StopSignal, with_stop};
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -167,7 +168,7 @@ impl NodeService for ClusterService<'_> {
     ) -> Result<Self::Server, NodeError> {
         let ClusterService { cluster, node, bug, .. } = *self;
         data_dir.record_identity()?;
-        data_dir.raise_format()?;
+        upgrade_files(&host.env(), &node.dir, data_dir).await?;
         if node.role == NodeRole::Controller || cluster.storage.budget().is_none() {
             host.preallocate_log();
         }
@@ -184,13 +185,6 @@ impl NodeService for ClusterService<'_> {
         let requests = host.admin_requests(admin::KIND);
         let members = data_dir.initial_members();
         let server = boot_service(cluster, node, bug, &env, &registry, members).await?;
-        if server.storage().has_earlier_format() {
-            tracing::warn!(
-                target: "shardlab::node", node = %node.id,
-                "not enough disk space to convert the state, so it keeps its slower format and \
-                 does not shrink: free up space for a second copy, and restart the node"
-            );
-        }
         let booted = (server.node().clone(), recorder.clone());
         env.spawn(watch_releases(host.clone()));
         let admin = Admin {
@@ -229,6 +223,13 @@ impl NodeService for ClusterService<'_> {
         let NodeConfig { id, name, .. } = self.node;
         tracing::info!(target: "shardlab::node", node = %id, "{name} has stopped");
     }
+}
+
+async fn upgrade_files(env: &Env, path: &Path, data_dir: &DataDir) -> Result<(), DataDirError> {
+    let path = path.to_owned();
+    let identity = data_dir.identity().clone();
+    let disk = env.blocking_disk();
+    env.run_blocking(move || migrate::data_dir::upgrade(&path, &identity, &disk)).await
 }
 
 async fn watch_releases(host: Arc<Host>) {

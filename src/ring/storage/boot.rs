@@ -37,8 +37,6 @@ impl RingStart {
     pub async fn recover(&self) -> Result<(RingNode, RingStorage), String> {
         let service = ServiceConfig { engine: self.engine, ..ServiceConfig::default() };
         let files = Arc::new(Mutex::new(Files::new(&self.env, &self.owner, service)));
-        // No release has kept a ring in the earlier engine.
-        lock(&files).wants_earlier_format = false;
         // The first attempt can meet damage in any read. It leaves a note for the second one.
         match self.attempt(files.clone()).await? {
             Err(error @ EngineError::Damaged { .. }) => {

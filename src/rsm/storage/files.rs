@@ -9,7 +9,6 @@
 
 use super::room::Room;
 use super::stored::{Stored, UnsavedChanges};
-use crate::compat::redb_engine::RedbEngine;
 use crate::engine::stream::{self, Encoder, Loader};
 use crate::engine::{
     Batch, Checkpoint, DiskEngine, DiskOptions, Engine, EngineError, Label, Malformed, MemoryEngine,
@@ -18,12 +17,13 @@ use crate::raft::{EntryId, Incoming, Index, ReceivedChunk, storage};
 use crate::rsm::bugs::bug;
 use crate::rsm::config::{EngineConfig, EngineKind, ServiceConfig};
 use labrpc::persister::{SnapshotId, Snapshots};
-use labrpc::settings;
 use labrpc::{BlockingDisk, DiskError, Env, Time, Tuning};
 use std::sync::Arc;
 
-const INCOMING: &str = "state.incoming";
-const DAMAGED: &str = ".damaged";
+/// The file of a disk engine that is not complete yet.
+pub const INCOMING: &str = "state.incoming";
+/// The suffix of the note about a corrupt engine.
+pub const DAMAGED: &str = ".damaged";
 /// The changes that the disk engine has no room for may be this many times its write buffer.
 const UNSAVED_BUFFERS: u64 = 2;
 
@@ -70,8 +70,6 @@ pub(crate) struct Files {
     pub config: ServiceConfig,
     pub tuning: Tuning,
     pub room: Room,
-    /// A simulation lets the first boots write the format of an earlier release.
-    pub wants_earlier_format: bool,
     receiving: Option<Receiving>,
     /// A job that runs after a pause, before all others: the chunks of a snapshot must stay in
     /// order. A commit cannot wait here, because only a later job makes room for it.
@@ -89,8 +87,6 @@ impl Files {
             config,
             tuning: env.tuning(),
             room: Room::new(env),
-            wants_earlier_format: settings::EARLIER_ENGINE_BOOTS.get(&env.tuning())
-                >= Some(env.boot().0.into()),
             receiving: None,
             postponed: None,
         }
@@ -317,9 +313,6 @@ impl Files {
                 let file = self.disk.create(INCOMING)?;
                 // Otherwise a power failure could take the name, and with it all that is received.
                 self.disk.sync_dir()?;
-                if self.wants_earlier_format {
-                    return Ok(Arc::new(RedbEngine::create(file, self.options(INCOMING))?));
-                }
                 Arc::new(DiskEngine::create_tuned(file, self.options(INCOMING), &self.tuning)?)
             }
         })
@@ -350,11 +343,10 @@ impl Files {
 
     fn is_as_configured(&self, stored: &Stored) -> bool {
         stored.file.is_some() == (self.config.engine.kind == EngineKind::Disk)
-            && (!stored.engine.has_earlier_format() || self.wants_earlier_format)
     }
 
-    /// Copies a checkpoint into the configured engine, if it is in the other one or in an earlier
-    /// format. The original stays in force until the whole copy is durable.
+    /// Copies a checkpoint into the configured engine, if it is in the other one. The original
+    /// stays in force until the whole copy is durable.
     pub fn convert(&mut self, stored: Stored) -> Result<Stored, EngineError> {
         if self.is_as_configured(&stored) {
             return Ok(stored);
@@ -365,16 +357,8 @@ impl Files {
             let (data, done) = stored.read(offset, length, &self.tuning)?;
             let chunk = ReceivedChunk { snapshot: stored.last(), offset, done, data };
             offset += chunk.data.len() as u64;
-            match self.receive(&chunk).inspect_err(|error| self.make_room(error)) {
-                Ok(None) => {}
-                Ok(Some(copy)) => return Ok(copy),
-                // The earlier format still works, and the next start tries again.
-                Err(EngineError::Disk(DiskError::Full(file)))
-                    if file == INCOMING && stored.file.is_some() =>
-                {
-                    return Ok(stored);
-                }
-                Err(error) => return Err(error),
+            if let Some(copy) = self.receive(&chunk).inspect_err(|error| self.make_room(error))? {
+                return Ok(copy);
             }
         }
     }

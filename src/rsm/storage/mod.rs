@@ -19,7 +19,7 @@ mod scrub;
 mod stored;
 
 pub(crate) use files::Files;
-pub use files::engine_file;
+pub use files::{DAMAGED, INCOMING, engine_file};
 pub(crate) use room::{Room, cost, data_bytes};
 pub(crate) use scrub::REPAIR_ADVICE;
 pub use scrub::ScrubReport;
@@ -176,11 +176,6 @@ impl Storage {
     pub(crate) fn earlier_checkpoints(&self) -> usize {
         let shared = lock(&self.shared);
         shared.stored.len().saturating_sub(1) + shared.delivered.len()
-    }
-
-    /// Whether the disk had no room to convert the engine of an earlier release.
-    pub fn has_earlier_format(&self) -> bool {
-        self.newest().engine.has_earlier_format()
     }
 
     /// After a pause, runs [`crate::engine::Engine::reclaim_space`]. `None` for the memory engine.

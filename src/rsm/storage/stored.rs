@@ -80,7 +80,7 @@ impl Stored {
     /// Hands over the memory of a large head that the file also has. A transfer can keep an old
     /// checkpoint for hours.
     pub fn release_head(&self, tuning: &Tuning) -> Option<Bytes> {
-        let is_in_file = self.is_saved && self.file.is_some() && !self.engine.has_earlier_format();
+        let is_in_file = self.is_saved && self.file.is_some();
         lock(&self.head).take_if(|head| is_in_file && head.len() > stream::copy_chunk_size(tuning))
     }
 

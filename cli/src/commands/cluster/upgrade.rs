@@ -14,7 +14,7 @@ use std::path::PathBuf;
 /// `disk.format-1`. If the command is interrupted, you can safely run it again.
 ///
 /// If the cluster spans several machines, first copy `cluster.toml` and every node's data directory
-/// into DIR, naming each directory after its node. See docs/how-to/upgrade-early-releases.md for
+/// into DIR, naming each directory after its node. See docs/how-to/upgrade.md for
 /// details.
 #[derive(Parser)]
 pub struct UpgradeArgs {

@@ -1,5 +1,6 @@
 //! The clusters, backups and rings in `tests/stored`, which the releases have written.
 
+mod engine;
 pub mod fixture;
 mod interrupted;
 mod missing_nodes;

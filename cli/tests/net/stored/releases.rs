@@ -1,8 +1,8 @@
 //! Everything that any release has stored opens with the same content. Rings are tested in
 //! `ring`, because they cannot run beside these tests.
 
-use super::fixture::{Fixture, SECOND, served, wait_until_settled};
-use crate::sandbox::{Sandbox, args, wait_until};
+use super::fixture::{Fixture, served, wait_until_settled};
+use crate::sandbox::{Sandbox, args};
 use shardlab::shardmaster::shard_of;
 
 #[test]
@@ -10,7 +10,7 @@ fn each_cluster_serves_its_keys_and_versions_and_continues() {
     let clusters: Vec<_> = Fixture::all(".tar.gz").into_iter().filter(|it| !it.is_ring()).collect();
     assert!(clusters.len() >= 15, "{clusters:?}");
     for fixture in clusters {
-        let mut sandbox = Sandbox::new("compat-cluster");
+        let mut sandbox = Sandbox::new("stored-cluster");
         fixture.unpack(&sandbox, "data");
         let config = sandbox.read("data/cluster.toml");
         sandbox.run_ok(&args("cluster upgrade --dir data"));
@@ -39,7 +39,7 @@ fn each_backup_restores_its_keys() {
     let backups = Fixture::all(".backup");
     assert!(!backups.is_empty());
     for fixture in backups {
-        let mut sandbox = Sandbox::new("compat-backup");
+        let mut sandbox = Sandbox::new("stored-backup");
         let file = fixture.file("backup");
         let options = args("--replicas 1 --dir data");
         sandbox.run_ok(&[&["cluster", "restore", file.to_str().unwrap()], &options[..]].concat());
@@ -61,7 +61,7 @@ fn each_partial_backup_restores_the_keys_of_its_shards() {
     let backups = Fixture::all(".partial");
     assert!(!backups.is_empty());
     for fixture in backups {
-        let (mut sandbox, file) = (Sandbox::new("compat-partial"), fixture.file("partial"));
+        let (mut sandbox, file) = (Sandbox::new("stored-partial"), fixture.file("partial"));
         let restore = format!("cluster restore {} --replicas 1 --dir data", file.display());
         assert!(sandbox.run_err(&args(&restore)).1.contains("it lacks 2 of 6 shards"));
         sandbox.run_ok(&args(&format!("{restore} --partial")));
@@ -73,26 +73,4 @@ fn each_partial_backup_restores_the_keys_of_its_shards() {
             (without_versions(&fixture), sandbox.run_ok(&args("kv scan --dir data")));
         assert_eq!(Vec::from_iter(scanned.lines()), Vec::from_iter(all.lines().filter(is_saved)));
     }
-}
-
-#[test]
-fn a_node_converts_the_engine_of_the_second_release_when_it_starts() {
-    let (mut sandbox, fixture) = (Sandbox::new("compat-engine"), Fixture::of(SECOND, "disk"));
-    let disk = fixture.unpack(&sandbox, "data").join("g1-1/disk");
-    let formats = || {
-        let files = std::fs::read_dir(&disk).unwrap().map(|file| file.unwrap());
-        let engines = files.filter(|file| file.file_name().to_str().unwrap().starts_with("state"));
-        Vec::from_iter(
-            engines.map(|file| std::fs::read(file.path()).unwrap()[labgob::frame::HEADER]),
-        )
-    };
-    let keys = |sandbox: &Sandbox| sandbox.run_ok(&args("inspect data/g1-1 --keys"));
-    let before = keys(&sandbox);
-    assert!(formats() == [1] && !before.is_empty());
-    let node = sandbox.spawn(&args("node start --config data/cluster.toml --name g1-1"), "node");
-    wait_until("the node serves", || sandbox.read("node").contains("is serving").then_some(()));
-    sandbox.stop(node, "-KILL");
-    assert_eq!((formats(), keys(&sandbox)), (vec![2], before));
-    let owner = sandbox.read("data/g1-1/owner");
-    assert!(owner.contains("format = 3"), "{owner}");
 }

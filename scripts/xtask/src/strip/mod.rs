@@ -35,15 +35,8 @@ pub fn labs(root: &Path, out: &Path) -> Result<()> {
     let mut library = "//! The labs without their planted bugs.\n\n".to_string();
     library.extend(LABS.map(|lab| format!("pub mod {lab};\n")));
     // The names of earlier releases are left out, but their formats stay.
-    library += "mod compat { pub mod commands; pub mod incarnation; pub mod out_of_space; ";
-    library += "pub mod redb_engine; pub mod ring_ids; }\n";
-    let formats = [
-        "compat/commands.rs",
-        "compat/incarnation.rs",
-        "compat/out_of_space.rs",
-        "compat/redb_engine",
-        "compat/ring_ids.rs",
-    ];
+    library += "mod compat { pub mod commands; pub mod incarnation; pub mod out_of_space; }\n";
+    let formats = ["compat/commands.rs", "compat/incarnation.rs", "compat/out_of_space.rs"];
     library += "mod gauge;\nmod procedure;\npub use ring::operations::*;\n";
     for lab in LABS.into_iter().chain(formats).chain(["gauge.rs", "procedure.rs"]) {
         for file in WalkDir::new(root.join("src").join(lab)) {

@@ -21,8 +21,9 @@ mod report;
 
 pub use report::{GroupFinding, UpgradeReport};
 
+use super::data_dir::RETIRED;
 use crate::cluster::config::{ClusterConfig, NodeRole};
-use crate::cluster::data_dir::{self, RETIRED};
+use crate::cluster::data_dir;
 use crate::files::format::{FORMAT, UPGRADE_PAGE};
 use crate::files::{ConfigError, DataDirError, PidLock, lock_pid};
 use new_state::NewState;
@@ -30,6 +31,7 @@ use node_dir::{NodeDir, Stage};
 use old_state::OldCluster;
 use std::path::{Path, PathBuf};
 use std::{fmt, io};
+use userio::text::{self, TextLimits};
 
 /// Why a cluster was not converted. Its old files are unchanged, but may have their new names.
 #[derive(Debug, thiserror::Error)]
@@ -245,7 +247,7 @@ fn keep_config(file: &Path) -> Result<(), UpgradeError> {
     let mut copy = file.as_os_str().to_owned();
     copy.push(format!(".{RETIRED}"));
     let copied =
-        crate::files::read_to_rewrite(file).and_then(|text| userio::write_file(&copy, &text));
+        text::read(file, TextLimits::SMALL).and_then(|text| userio::write_file(&copy, &text));
     copied.map_err(node_dir::failed(copy.as_ref()))
 }
 

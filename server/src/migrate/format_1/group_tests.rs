@@ -2,7 +2,7 @@
 //! move. The clusters in `tests/stored` test the encoding.
 
 use super::*;
-use crate::compat::format_1::{ShardProblem, latest_copy};
+use crate::migrate::format_1::{ShardProblem, latest_copy};
 use labrpc::{Index, Term};
 use shardlab::raft::{Entry, EntryId, Payload};
 

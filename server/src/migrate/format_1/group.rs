@@ -17,12 +17,12 @@ const MAX_VALUE: usize = 1 << 20;
 const SESSIONS: u64 = 1_024;
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(in crate::compat) struct Versioned {
+pub(in crate::migrate) struct Versioned {
     pub value: Vec<u8>,
     pub version: u64,
 }
 
-pub(in crate::compat) type Keys = BTreeMap<Bytes, Versioned>;
+pub(in crate::migrate) type Keys = BTreeMap<Bytes, Versioned>;
 
 #[derive(Deserialize)]
 #[cfg_attr(test, derive(serde::Serialize))]
@@ -106,7 +106,7 @@ impl OldShard {
 }
 
 #[derive(Debug)]
-pub(in crate::compat) struct Group {
+pub(in crate::migrate) struct Group {
     id: GroupId,
     /// The last adopted configuration.
     current: ShardConfig,

@@ -8,7 +8,7 @@ use shardlab::raft::Saved;
 use shardlab::rsm::{Malformed, StateMachine};
 use shardlab::shardmaster::{ConfigNum, MasterQuery, MasterSettings, ShardConfig, ShardMaster};
 
-pub(in crate::compat) struct Controller(pub ShardMaster);
+pub(in crate::migrate) struct Controller(pub ShardMaster);
 
 impl Controller {
     /// The state after a snapshot and the whole log that follows it.

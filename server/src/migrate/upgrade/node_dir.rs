@@ -3,9 +3,10 @@
 
 use super::UpgradeError;
 use crate::cluster::config::{ClusterConfig, NodeConfig};
-use crate::cluster::data_dir::{self, DataDir, IDENTITY, NodeIdentity, RETIRED, STAGED};
+use crate::cluster::data_dir::{self, DataDir, IDENTITY, NodeIdentity};
 use crate::files::format::{FORMAT, NODE_FORMAT};
 use crate::files::{DISK, DataDirError, running_pid};
+use crate::migrate::data_dir::{RETIRED, STAGED};
 use labrpc::net::create_dir_durably;
 use std::collections::BTreeMap;
 use std::fs::{self, File};

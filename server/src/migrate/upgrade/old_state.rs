@@ -8,7 +8,7 @@ use super::UpgradeError;
 use super::node_dir::{NodeDir, read_files};
 use super::report::{GroupFinding, UpgradeReport, is_local, lacks_secret};
 use crate::cluster::config::{ClusterConfig, NodeRole};
-use crate::compat::format_1::{Controller, Group, Keys, ShardProblem, latest_copy};
+use crate::migrate::format_1::{Controller, Group, Keys, ShardProblem, latest_copy};
 use labrpc::persister::{self, Directory};
 use shardlab::raft::{EntryId, Membership, Payload, Saved, Term, storage};
 use shardlab::rsm::Malformed;

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 /// Why the latest copy of a shard is unknown.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in crate::compat) enum ShardProblem {
+pub(in crate::migrate) enum ShardProblem {
     /// This group may have it, and its state is unknown.
     Needs(GroupId),
     /// This group has deleted its copy, but no later owner has one.
@@ -19,7 +19,7 @@ pub(in crate::compat) enum ShardProblem {
 
 /// Takes the latest copy of a shard out of its group. `history` has all configurations, the latest
 /// first. Returns `None` if no group has created the shard yet.
-pub(in crate::compat) fn latest_copy(
+pub(in crate::migrate) fn latest_copy(
     shard: ShardId,
     history: &[ShardConfig],
     groups: &mut BTreeMap<GroupId, Group>,
