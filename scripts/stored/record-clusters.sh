@@ -13,8 +13,6 @@ program=$(realpath "$1")
 mkdir -p "$2"
 out=$(realpath "$2")
 
-has() { "$program" "${@:2}" --help 2> /dev/null | grep -e "$1" > /dev/null; }
-
 # Writes keys with each kind of command. Each round has keys of its own, and changes shared ones.
 write() {
   local round=$1 nth
@@ -45,8 +43,7 @@ fill() {
   done | on kv shell > /dev/null
 }
 
-# Since the release that serves gRPC, further commands of Redis are entries of the log.
-has_further_commands() { has --grpc cluster up; }
+# These commands of Redis have entries of their own in the log.
 redis() {
   local port
   port=$(sed -n 's/^redis = ".*:\([0-9]*\)"/\1/p' "$dir/cluster.toml" | head -n 1)
@@ -97,24 +94,15 @@ record_secured() {
   expect
 }
 
-grpc=()
-! has --grpc cluster up || grpc=(--grpc)
-tls=--tls
-! has --tls-all cluster up || tls=--tls-all
-record_secured memory --tls "${grpc[@]}"
-if has backup cluster; then
-  on cluster backup "$out/memory.backup" > /dev/null
-fi
+record_secured memory --tls --grpc
+on cluster backup "$out/memory.backup" > /dev/null
 save
-if has --engine cluster up; then
-  record_secured disk --memory 64MiB "$tls"
-  if has '^  recover ' cluster; then
-    # Group 1 loses its majority. Its last server has every write, because g1-1 was already down.
-    on cluster kill g1-2 > /dev/null
-    until_ok on cluster recover "$out/disk.backup"
-  fi
-  save
-fi
+record_secured disk --memory 64MiB --tls-all
+# Group 1 loses its majority. Its last server has every write, because g1-1 was already down. The
+# backup records the version of each shard, and a doubt about those of this group.
+on cluster kill g1-2 > /dev/null
+until_ok on cluster recover "$out/disk.backup"
+save
 
 # Shards that have moved, one that its source has frozen, and one that its target waits for. The
 # controller has a snapshot too: it needs many sessions for that.
@@ -134,35 +122,26 @@ for shard in 0 1 2 3 4 5; do
   on cluster move "$shard" $((shard % 3 + 1)) > /dev/null
 done
 write fourth
-! has_further_commands || write_further
+write_further
 expect
 on cluster kill g3-1 > /dev/null
-if has --partial cluster backup; then
-  on cluster backup "$out/moving.partial" --partial --timeout 4s > /dev/null
-fi
-no_wait=()
-! has --no-wait cluster move || no_wait=(--no-wait)
-! has --force cluster move || no_wait+=(--force)
-on cluster move 0 3 "${no_wait[@]}" > /dev/null
-on cluster move 2 2 "${no_wait[@]}" > /dev/null
+on cluster backup "$out/moving.partial" --partial --timeout 4s > /dev/null
+on cluster move 0 3 --no-wait --force > /dev/null
+on cluster move 2 2 --no-wait --force > /dev/null
 owns() { on cluster status "$1" | grep -E "$2"; }
-until_ok owns g1-1 '1 (to be fetched|outgoing)'
-until_ok owns g2-1 '1 (coming|incoming)'
+until_ok owns g1-1 '1 outgoing'
+until_ok owns g2-1 '1 incoming'
 save
 
 # All groups have left, so each shard is frozen at its last owner.
 dir=$work/no-groups
 start cluster up --groups 1 --replicas 1 --shards 3
-if has_further_commands; then
-  write flushed
-  until_ok redis flushall
-fi
+write flushed
+until_ok redis flushall
 write first
 expect
-force=()
-! has --force cluster leave || force=(--force)
-on cluster leave 1 "${force[@]}" > /dev/null
-until_ok owns g1-1 '3 (to be fetched|outgoing)'
+on cluster leave 1 --force > /dev/null
+until_ok owns g1-1 '3 outgoing'
 save
 
 # Siblings and a deleted key. With the disk engine, some of them are in a checkpoint.
@@ -189,12 +168,8 @@ record_ring() {
   done > "$out/$1.tsv"
 }
 
-if has 'store without a leader' ring; then
-  record_ring ring
-  ! has '^  backup ' ring || on ring backup "$out/ring.ring-backup" > /dev/null
-  save
-  if has --engine ring up; then
-    record_ring disk-ring --memory 64MiB "$tls"
-    save
-  fi
-fi
+record_ring ring
+on ring backup "$out/ring.ring-backup" > /dev/null
+save
+record_ring disk-ring --memory 64MiB --tls-all
+save

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Lets the program of a release write the files of the laboratory, for the tests in
-# cli/tests/it/compat*.rs.
+# cli/tests/it/stored.rs.
 #
 #   scripts/stored/record-laboratory.sh PROGRAM SOURCE_DIR OUT_DIR [EARLIER_DIR...]
 #
@@ -8,13 +8,12 @@
 #   SOURCE_DIR  the release's source
 #   OUT_DIR     receives these files:
 #
-#   commands.txt             each command, option and value in the help, also of real clusters
 #   laboratory/files.tar.gz  plans/, histories/, results/, events/, and the names of all scenarios
 #                            and planted bugs
 #   laboratory/examples.tsv  command lines on these files: the exit code, the arguments, and the
 #                            verdict or the totals in the output
 #
-# It leaves out the commands and plans that the record in an EARLIER_DIR already has. Needs Go.
+# It leaves out the plans that the record in an EARLIER_DIR already has. Needs Go.
 set -euo pipefail
 export LC_ALL=C COLUMNS=200
 unset CARGO SHARDLAB_DIR SHARDLAB_ENDPOINT SHARDLAB_SECRET
@@ -42,85 +41,11 @@ stop_cluster() {
 }
 
 trap 'stop_cluster; rm -rf "$work"' EXIT
-touch "$work/earlier-commands"
 for earlier in "${@:4}"; do
-  cat "$earlier/commands.txt" >>"$work/earlier-commands"
   tar -xzf "$earlier/laboratory/files.tar.gz" -C "$(mktemp -d "$work/earlier.XXXXXX")" plans
 done
 cd "$work"
 mkdir plans histories results events drawn
-
-# Prints the arguments, options and values of a command, and then those of its subcommands.
-describe() {
-  local help subcommand
-  help=$("$program" "$@" -h)
-  awk -v command="$*" '
-    function emit(text) { print (command == "" ? "" : command " ") text }
-    # Prints the entry that has been collected, which may have spanned several lines.
-    function finish(    head, words, count, values, i, name) {
-      if (entry == "") return
-      head = entry
-      sub(/  .*/, "", head)
-      values = ""
-      if (match(entry, /\[possible +values: [^]]*\]/)) {
-        values = substr(entry, RSTART, RLENGTH - 1)
-        sub(/^[^:]*:/, "", values)
-      }
-      entry = ""
-      if (head !~ /^-/) {
-        # The command `run echo` already has its first argument.
-        if (command ~ /^run /) return
-        count = split(values, words, /[, ]+/)
-        for (i = 1; i <= count; i++) if (words[i] != "") emit(arguments words[i])
-        gsub(/[][<>.]/, "", head)
-        arguments = arguments "<" head "> "
-        emit(substr(arguments, 1, length(arguments) - 1))
-        return
-      }
-      if (head ~ /--help/) return
-      if (match(head, /^-[^-], /)) {
-        emit(substr(head, 1, 2) (head ~ /</ ? "=<VALUE>" : ""))
-        head = substr(head, 5)
-      }
-      name = head
-      sub(/[[ ].*/, "", name)
-      if (head !~ /</ || head ~ /\[/) emit(name)
-      if (head ~ /</ && values == "") emit(name "=<VALUE>")
-      count = split(values, words, /[, ]+/)
-      for (i = 1; i <= count; i++) if (words[i] != "") emit(name "=" words[i])
-    }
-    BEGIN { if (command != "") print command }
-    /^[^ ]|^$/ { finish(); listed = /^(Arguments|Options|.* options):$/; next }
-    listed && /^(  [-<[]|      --)/ { finish(); sub(/^ +/, ""); entry = $0; next }
-    listed { sub(/^ +/, ""); entry = entry (entry ~ /  / ? " " : "  ") $0 }
-    END { finish() }' <<<"$help"
-  sed -nE 's/^  ([a-z][a-z-]*( [a-z][a-z-]*)?)( --[a-z]+ [A-Z]+)?  +[A-Z].*/\1/p' <<<"$help" |
-    while read -ra subcommand; do
-      [ "${subcommand[0]}" = help ] || describe "$@" "${subcommand[@]}"
-    done
-}
-
-describe >commands
-grep -vxFf earlier-commands commands >"$out/commands.txt" || [ $? -eq 1 ]
-
-# Whether the release has this command, option or value.
-has() {
-  grep -qxF -e "$1" -e "$1=<VALUE>" commands
-}
-
-# Prints the option of a command: the first name if the release has it, or else the second.
-option() {
-  if has "$1 $2"; then echo "$2"; else echo "$3"; fi
-}
-
-disable=$(option run --disable --mute)
-repeat=$(option run --check-determinism --check)
-partition=$(option run --partition --shard)
-partitions=$(option report --partitions --shards)
-untargeted=$(option run --without-targeted --without-directed)
-rate=$(option report --rate-before-fix --after-fix)
-schedule=$(option shrink --schedule-seed --schedule)
-milestones=$(option replay --trace=milestones --trace=story)
 
 # Runs the program, which may find a violation.
 attempt() {
@@ -170,8 +95,8 @@ done
 bug=(backup --bug commit-unclamped)
 "$program" plan "${bug[@]}" >plans/with-bug.json
 example replay plans/with-bug.json
-attempt shrink plans/with-bug.json "$disable" progress --budget 60 --quiet --out plans/shrunk.json
-example shrink plans/with-bug.json "$schedule" 1 "$disable" progress --budget 3 --out smaller.json
+attempt shrink plans/with-bug.json --disable progress --budget 60 --quiet --out plans/shrunk.json
+example shrink plans/with-bug.json --schedule-seed 1 --disable progress --budget 3 --out smaller.json
 
 # Histories: of the simulator with and without a violation, and of a real cluster.
 attempt replay kv-swarm --seed 2 --history histories/swarm.jsonl
@@ -193,55 +118,48 @@ example check-history histories/violated.jsonl --model kv --memory 256 --html hi
 
 # Results.
 for part in 1 2; do
-  attempt run initial-election re-election --seeds 3 "$partition" $part/2 --quiet \
+  attempt run initial-election re-election --seeds 3 --partition $part/2 --quiet \
     --json results/part-$part.json
 done
 attempt run "${bug[@]}" --seeds 2 --max-failures 2 --quiet --json results/with-bug.json
-attempt run kv-answer-that-is-lost --bug no-dedup --seeds 2 --max-failures 2 "$disable" progress \
+attempt run kv-answer-that-is-lost --bug no-dedup --seeds 2 --max-failures 2 --disable progress \
   --quiet --json results/disabled.json
 attempt hunt raft --seeds 4 --quiet --json results/hunt.json
-if has "run --system"; then
-  # Only a Go program has delays at locks in its plans, and a module in its results.
-  cp -R "$source/examples/go-store" .
-  for seed in $(seq 0 20); do
-    "$program" plan swarm --seed "$seed" --system go-store >plans/go-store.json
-    ! grep -q '"lock_delays"' plans/go-store.json || break
-  done
-  grep -q '"lock_delays"' plans/go-store.json || fail "no plan of go-store has delays at locks"
-  attempt run no-faults --seeds 2 --system go-store --quiet --json results/go-store.json
-fi
+# Only a Go program has delays at locks in its plans, and a module in its results.
+cp -R "$source/examples/go-store" .
+for seed in $(seq 0 20); do
+  "$program" plan swarm --seed "$seed" --system go-store >plans/go-store.json
+  ! grep -q '"lock_delays"' plans/go-store.json || break
+done
+grep -q '"lock_delays"' plans/go-store.json || fail "no plan of go-store has delays at locks"
+attempt run no-faults --seeds 2 --system go-store --quiet --json results/go-store.json
 for results in results/*; do
   example report "$results" --marks
 done
 example report results/part-*.json --of initial-election --of re-election --seeds 3 \
-  "$partitions" 2 "$untargeted"
-example report results/part-1.json --of initial-election --of re-election --seeds 3 "$partitions" 2
+  --partitions 2 --without-targeted
+example report results/part-1.json --of initial-election --of re-election --seeds 3 --partitions 2
 example report results/part-*.json --before results/with-bug.json
-example report "$rate" 3/1000
+example report --rate-before-fix 3/1000
 
 # Events.
-if has "replay --trace=json"; then
-  "$program" replay initial-election --trace=json >events/election.jsonl
-  attempt replay kv-answer-that-is-lost --bug retry-new-seq --trace=json
-  cp output events/violated.jsonl
-  example view events/election.jsonl --out election.html
-fi
+"$program" replay initial-election --trace=json >events/election.jsonl
+attempt replay kv-answer-that-is-lost --bug retry-new-seq --trace=json
+cp output events/violated.jsonl
+example view events/election.jsonl --out election.html
 
 # Other command lines.
-example run initial-election re-election --seeds 2 "$repeat" "$untargeted" "$partition" 1/2
-example replay initial-election --seed 1 "$milestones"
+example run initial-election re-election --seeds 2 --check-determinism --without-targeted --partition 1/2
+example replay initial-election --seed 1 --trace=milestones
 "$program" list checks | grep -oE '^[a-z-]+' | while read -r check; do
   # Some checks cannot be disabled.
-  if "$program" replay initial-election "$disable" "$check" >output 2>&1; then
-    echo "$disable=$check"
+  if "$program" replay initial-election --disable "$check" >output 2>&1; then
+    echo "--disable=$check"
   fi
 done >disabled
 mapfile -t checks <disabled
 example replay initial-election "${checks[@]}"
-example hunt raft --seeds 2 --for 10m "$repeat" "$disable" progress --quiet
-if has "hunt --guided"; then
-  example hunt raft --seeds 2 --guided corpus --quiet
-fi
+example hunt raft --seeds 2 --for 10m --check-determinism --disable progress --quiet
 example zoo commit-unclamped --quick --cache zoo
 
 # The names that a command line or a file can contain.
