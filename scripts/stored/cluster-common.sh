@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# What the scripts for clusters of other releases share. They use only commands that every release
-# has. The caller sets `program`; `work` is a new directory, which is removed at the end.
+# What the scripts for clusters of other releases share. They use only commands that the previous
+# release has. The caller sets `program`; `work` is a new directory, which is removed at the end.
 
 fail() {
   echo "$(basename "$0" .sh): $*" >&2

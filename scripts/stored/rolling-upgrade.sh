@@ -4,9 +4,8 @@
 #
 # Usage: scripts/stored/rolling-upgrade.sh OLD_PROGRAM NEW_PROGRAM [OPTIONS OF `cluster up`]
 #
-# Both programs need the feature `net`. The old one must have the protocol of the new one: see the
-# table of formats in docs/how-to/upgrade.md. If OLD_VERSION is set, `cluster status` must show it
-# for each node before its upgrade.
+# Both programs need the feature `net`. The old one must be the previous release. If OLD_VERSION
+# is set, `cluster status` must show it for each node before its upgrade.
 set -euo pipefail
 # shellcheck source=scripts/stored/cluster-common.sh
 . "$(dirname "$0")/cluster-common.sh"
