@@ -40,7 +40,7 @@ pub use write::text as json_text;
 
 pub use call::KvCall;
 pub use describe::{operation_line, operation_text};
-pub use escape::escaped;
+pub use escape::{escaped, escaped_if, is_control};
 pub use file::builder::read_file;
 pub use rules::{
     ClearedStore, MAX_BATCH_BYTES, MAX_KEY, MAX_TICK, MAX_TTL_MILLIS, MAX_VALUE, add_decimals,
