@@ -1,5 +1,5 @@
 //! The messages of `server/proto/shardlab/v1/kv.proto`, which documents them. The generated code is
-//! checked in, so that a build needs no compiler for that file. `scripts/api/tests/proto.rs`
+//! checked in, so that a build needs no compiler for that file. `scripts/xtask/tests/proto.rs`
 //! generates it.
 
 pub use prost::Message;
