@@ -74,8 +74,8 @@ groups:
             leader changes.
 
       - alert: ShardlabDiskNearlyFull
-        # Below 5% of the disk, within the bounds of 8 MiB and 1 GiB, as in `cluster status`. Nodes
-        # of earlier releases report only the free space.
+        # Below 5% of the disk, within the bounds of 8 MiB and 1 GiB, as in `cluster status`. A node
+        # that reports no room counts with its free space.
         expr: >-
           (shardlab_disk_room_bytes or shardlab_disk_available_bytes)
           < clamp(shardlab_disk_size_bytes / 20, 8 * 2^20, 2^30)

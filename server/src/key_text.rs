@@ -3,6 +3,8 @@
 //! There is one encoding: the end of a URL, which clients send without changing it.
 
 use bytes::Bytes;
+use history::is_control;
+use percent_encoding::{percent_decode, percent_encode_byte};
 use std::fmt::Write;
 
 /// No path can end with these keys, because clients resolve dots even if they are encoded.
@@ -24,7 +26,7 @@ fn encode_except(key: &[u8], keeps: fn(char) -> bool) -> String {
     let mut text = String::from(if PATHLESS.contains(&key) { AS_PARAMETER } else { "" });
     let keeps_slashes = !has_fragile_segment(key);
     let add = |text: &mut String, bytes: &[u8]| {
-        bytes.iter().for_each(|byte| _ = write!(text, "%{byte:02X}"));
+        text.extend(bytes.iter().copied().map(percent_encode_byte));
     };
     for chunk in key.utf8_chunks() {
         for it in chunk.valid().chars() {
@@ -55,19 +57,11 @@ pub fn decode(text: &str) -> Option<Bytes> {
 
 /// Decodes `%XX`. Returns `None` if a `%` is not followed by two hexadecimal digits.
 pub(crate) fn decode_percents(text: &[u8]) -> Option<Bytes> {
-    let (mut decoded, mut rest) = (Vec::with_capacity(text.len()), text);
-    while let [first, after @ ..] = rest {
-        rest = after;
-        if *first != b'%' {
-            decoded.push(*first);
-            continue;
-        }
-        let (digits, after) = rest.split_at_checked(2)?;
-        let digit = |at: usize| char::from(digits[at]).to_digit(16);
-        decoded.push((digit(0)? * 16 + digit(1)?) as u8);
-        rest = after;
-    }
-    Some(decoded.into())
+    // The library would keep such a `%`, so that two texts would name the same key.
+    let has_digits =
+        |rest: &[u8]| rest.get(..2).is_some_and(|it| it.iter().all(u8::is_ascii_hexdigit));
+    let is_valid = text.split(|byte| *byte == b'%').skip(1).all(has_digits);
+    is_valid.then(|| percent_decode(text).collect())
 }
 
 /// A key for a terminal or a message. It is encoded only if it is not printable text, or if it
@@ -81,27 +75,9 @@ pub fn show(key: &[u8]) -> String {
     }
 }
 
-/// Includes the characters that hide, break a line, or change the direction of the text.
-fn is_control(character: char) -> bool {
-    character.is_control()
-        || matches!(character, '\u{61c}' | '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{feff}')
-        || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{2069}')
-}
-
 /// Writes invalid bytes and control characters, except those in `kept`, as `\n` or `\x1b`.
 pub fn escape(bytes: &[u8], kept: &[char]) -> String {
-    let mut text = String::with_capacity(bytes.len());
-    for chunk in bytes.utf8_chunks() {
-        for it in chunk.valid().chars() {
-            if is_control(it) && !kept.contains(&it) {
-                _ = write!(text, "{}", it.encode_utf8(&mut [0; 4]).as_bytes().escape_ascii());
-            } else {
-                text.push(it);
-            }
-        }
-        _ = write!(text, "{}", chunk.invalid().escape_ascii());
-    }
-    text
+    history::escaped_if(bytes, |it| is_control(it) && !kept.contains(&it))
 }
 
 /// Encodes a value as one line of JSON. Also escapes the control characters that JSON permits.

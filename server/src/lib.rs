@@ -62,16 +62,13 @@ pub use backup::restoring::{inventory, restore_shards};
 pub use client::disks::{disk_problems, explain_refusal, urgent_disk_problems};
 pub use client::report::ClusterReport;
 pub use cluster::certificate_authority::provide_certificate;
-pub use cluster::file::ClusterDocument;
 pub use cluster::room::{NodeRooms, ask_for_rooms};
 pub use kvapi::NO_ROOM;
 pub use node::exposure::PortExposure;
 pub use node::listeners::cluster_exposure;
 pub use ring::connection::{ring_access, with_ring_access};
-pub use ring::file::RingDocument;
 pub use ring::old_files::RingDataDir;
 pub use ring::service::ring_exposure;
-pub use ring::settings::enable_https;
 pub use runtime::block_on;
 
 pub use cluster::admin::MembershipChangeReply;

@@ -61,20 +61,17 @@ pub trait Engine: Send + Sync {
 
     /// Like [`Engine::commit`], but returns `None` and changes nothing if the file would have to
     /// grow by more than `room` bytes.
-    #[doc(hidden)]
     fn commit_within(&self, batch: &Batch, _room: u64) -> Result<Option<Checkpoint>, EngineError> {
         self.commit(batch).map(Some)
     }
 
     /// Like [`Engine::commit`], but returns `None` and changes nothing if the disk is full.
-    #[doc(hidden)]
     fn commit_unless_full(&self, batch: &Batch) -> Result<Option<Checkpoint>, EngineError> {
         self.commit(batch).map(Some)
     }
 
     /// Like [`Engine::reclaim_space`], but the file grows by at most `room` bytes. If room is
     /// scarce, less of the file stays unused.
-    #[doc(hidden)]
     fn reclaim_within(&self, _room: u64, _is_scarce: bool) -> Result<bool, EngineError> {
         self.reclaim_space()
     }

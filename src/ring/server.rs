@@ -142,7 +142,6 @@ impl RingServer {
 
     /// About how many bytes of new keys and values the node still coordinates. `None` if its disk
     /// tells no size, or while it repairs its files.
-    #[doc(hidden)]
     pub fn room_for_data(&self) -> Option<u64> {
         super::storage::room_for_data(&self.storage()?.room)
     }

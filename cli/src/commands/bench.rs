@@ -82,7 +82,7 @@ pub struct BenchArgs {
     history: Option<PathBuf>,
     /// Connect to the cluster through this node. Repeat the option to list fallback nodes
     /// [env: SHARDLAB_ENDPOINT]
-    #[arg(long, alias = "entry", value_name = "HOST:PORT")]
+    #[arg(long, value_name = "HOST:PORT")]
     endpoint: Vec<String>,
     /// Use the local cluster or ring stored in this directory [env: SHARDLAB_DIR]
     #[arg(long, value_name = "DIR", conflicts_with = "endpoint")]

@@ -8,7 +8,6 @@ use super::tls_args::TlsArgs;
 use super::{CliError, CliResult, block_on, print};
 use bytesize::ByteSize;
 use clap::{Parser, Subcommand};
-use server::ClusterDocument;
 use server::{ClusterConfig, ConfigError, NodeConfig, node};
 use shardlab::rsm::storage::ScrubReport;
 use std::path::PathBuf;
@@ -116,7 +115,7 @@ pub fn node(args: NodeCommandArgs) -> CliResult {
 }
 
 fn run(start: &Start) -> CliResult {
-    let ClusterDocument { mut config, grpc } = start.cluster_config().map_err(CliError::usage)?;
+    let mut config = start.cluster_config().map_err(CliError::usage)?;
     config.storage = start.storage.apply(config.storage);
     let mut config = config.validated("the command line").map_err(CliError::usage)?;
     server::names::learn_from(&config);
@@ -136,7 +135,7 @@ fn run(start: &Start) -> CliResult {
     let events = start.events.as_deref();
     foreground::run(
         Builder::new_multi_thread().worker_threads(workers(&config, this_node)),
-        async |stop| node::run_with_grpc(&config, &grpc, name, bug, events, stop).await,
+        async |stop| node::run(&config, name, bug, events, stop).await,
     )
 }
 
@@ -150,9 +149,9 @@ fn workers(config: &ClusterConfig, this_node: &NodeConfig) -> usize {
 }
 
 impl Start {
-    fn cluster_config(&self) -> Result<ClusterDocument, ConfigError> {
+    fn cluster_config(&self) -> Result<ClusterConfig, ConfigError> {
         if let Some(file) = &self.config {
-            return ClusterDocument::load(file);
+            return ClusterConfig::load(file);
         }
         let location = "the command line";
         let invalid = |problem: String| ConfigError { location: location.into(), problem };
@@ -172,7 +171,7 @@ impl Start {
                 config.add_named(name, address, dir.clone(), joins).map_err(invalid)?;
             }
         }
-        Ok(ClusterDocument::new(config.validated(location)?))
+        config.validated(location)
     }
 
     #[cfg(feature = "zoo")]

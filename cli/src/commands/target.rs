@@ -6,9 +6,8 @@ use super::tls_args::TlsArgs;
 use super::{CliError, positive_duration};
 use clap::Args;
 use labrpc::net::Secret;
-use server::ClusterDocument;
 use server::client::{Client, ClientOptions};
-use server::{NodeConfig, NodeInfo, NodeRole, Status};
+use server::{ClusterConfig, NodeConfig, NodeInfo, NodeRole, Status};
 use shardlab::shardmaster::GroupId;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -26,7 +25,7 @@ pub struct ClusterArgs {
     pub dir: Option<PathBuf>,
     /// Connect to the cluster through this node. Repeat the option to list fallback nodes
     /// [env: SHARDLAB_ENDPOINT]
-    #[arg(long, alias = "entry", value_name = "HOST:PORT")]
+    #[arg(long, value_name = "HOST:PORT")]
     pub endpoint: Vec<String>,
     /// Read the cluster's shared secret from this file. Not needed with --dir [env:
     /// SHARDLAB_SECRET for the secret itself]
@@ -127,9 +126,9 @@ impl ClusterArgs {
                 "--dir already selects the certificates: omit --ca-file, --cert-file and --key-file",
             ));
         }
-        let document = ClusterDocument::load(&file).map_err(CliError::usage)?;
-        server::names::learn_from(&document.config);
-        Ok(LocalCluster { document, file })
+        let config = ClusterConfig::load(&file).map_err(CliError::usage)?;
+        server::names::learn_from(&config);
+        Ok(LocalCluster { config, file })
     }
 }
 
@@ -148,10 +147,9 @@ fn secret_from_environment() -> Result<Option<Secret>, CliError> {
 fn find_local(client: &Client) -> Option<LocalCluster> {
     client.nodes().into_iter().filter(|node| !node.data_dir.is_empty()).find_map(|node| {
         let file = Path::new(&node.data_dir).parent()?.join(CONFIG_FILE);
-        let document = ClusterDocument::load(&file)
-            .ok()
-            .filter(|it| it.config.cluster == client.cluster_id())?;
-        Some(LocalCluster { file, document })
+        let config =
+            ClusterConfig::load(&file).ok().filter(|it| it.cluster == client.cluster_id())?;
+        Some(LocalCluster { file, config })
     })
 }
 
@@ -162,14 +160,12 @@ impl LocalCluster {
         let found = match led_role(node) {
             Some(role) => {
                 let client = self.connect(timeout).await?;
-                client.add_to_registry(&self.document.config);
-                self.document.config.nodes.get(&wait_for_leader(&client, role, timeout).await?.id)
+                client.add_to_registry(&self.config);
+                self.config.nodes.get(&wait_for_leader(&client, role, timeout).await?.id)
             }
-            None => self.document.config.find_node(node),
+            None => self.config.find_node(node),
         };
-        found.ok_or_else(|| {
-            unknown_node(node, self.document.config.nodes.values().map(|node| &*node.name))
-        })
+        found.ok_or_else(|| unknown_node(node, self.config.nodes.values().map(|node| &*node.name)))
     }
 }
 

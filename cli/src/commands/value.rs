@@ -74,7 +74,8 @@ mod tests {
 
     #[test]
     fn a_value_is_text_or_the_content_of_a_file() {
-        let path = std::env::temp_dir().join(format!("shardlab-value-{}", std::process::id()));
+        let temporary = tempfile::tempdir().unwrap();
+        let path = temporary.path().join("value");
         std::fs::write(&path, [0xff_u8, 0]).unwrap();
         let file = format!("@{}", path.display());
         let InputValues { value, expected } = read(&file, false, Some("old")).unwrap();

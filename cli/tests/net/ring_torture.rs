@@ -11,7 +11,7 @@ use bytes::Bytes;
 use labrpc::{NodeId, Rng, lock};
 use rustix::process::Signal;
 use server::processes::{running_pid_in, signal_in};
-use server::ring::{RingConnection, RingFile, RingNodeEntry, RingSettings, RingStatuses};
+use server::ring::{RingConnection, RingFile, RingNodeEntry, RingStatuses};
 use shardlab::ring::{Bug, CausalContext, MoveTarget, Quorums, RingError, WriteRequest};
 use sim::oracle::Mark;
 use sim::oracle::ring::{RingClientStep, RingOracle};
@@ -102,7 +102,7 @@ impl RingNemesis {
         std::fs::write(dir.join("secret"), "0123456789abcdef").unwrap();
         let (ring, n, r, w, sloppy, lww_prefixes, token_file) =
             (7, 3, 2, 2, true, Vec::new(), None);
-        let file = RingFile {
+        let mut file = RingFile {
             dir,
             ring,
             n,
@@ -112,16 +112,16 @@ impl RingNemesis {
             lww_prefixes,
             secret_file,
             token_file,
-            bug,
+            bug: bug.map(|bug| bug.name().into()),
             nodes,
+            ..RingFile::default()
         };
-        let mut settings = RingSettings::default();
         if !seed.is_multiple_of(3) {
             // With so small a buffer, many kills meet a checkpoint.
-            settings.storage.engine = Some(server::Engine::Disk);
-            settings.storage.buffer = Some("16KiB".parse().unwrap());
+            file.storage.engine = Some(server::Engine::Disk);
+            file.storage.buffer = Some("16KiB".parse().unwrap());
         }
-        file.save_with(&settings).unwrap();
+        file.save().unwrap();
         let runtime = Runtime::new().unwrap();
         let connection =
             runtime.block_on(async { RingConnection::new(&file, None, Duration::from_secs(2)) });

@@ -53,12 +53,13 @@ fn a_cluster_says_which_ports_are_plain_and_can_protect_them_all() {
     CLIENT_PORTS.iter().for_each(|it| assert_says(&sandbox, ["up", "data/m1/log"], it, PROTECTED));
 
     let file = sandbox.root.join("data/cluster.toml");
-    let (config, grpc) = ClusterConfig::load_with_grpc(&file).unwrap();
+    let config = ClusterConfig::load(&file).unwrap();
     let ports = config.protocols_advertised(config.find("m1").unwrap());
     let (redis, memcached) = (ports.redis.unwrap(), ports.memcached.unwrap());
     let own = |script: String| {
         let script = script.replace("cluster-7", &format!("cluster-{}", config.cluster));
-        let script = script.replace("localhost:7001", &grpc.nodes["m1"]);
+        let script = script
+            .replace("localhost:7001", config.grpc_listen(config.find("m1").unwrap()).unwrap());
         let script = script.replace("6380", redis.rsplit_once(':').unwrap().1);
         script.replace("127.0.0.1:11212", &memcached).replace(":8001", &format!(":{}", port + 1))
     };

@@ -191,7 +191,6 @@ impl Host {
     }
 
     /// Like [`Host::start`], for a node with a planted bug.
-    #[doc(hidden)]
     pub fn start_tuned(config: HostConfig, tuning: Tuning) -> Result<Host, StartError> {
         let HostConfig { id, cluster, listen, peers, dir, secret, tls, mut limits, .. } = config;
         let runtime = Handle::try_current().map_err(|_| StartError::NoRuntime)?;

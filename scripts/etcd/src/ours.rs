@@ -7,7 +7,7 @@ use crate::load::Store;
 use crate::processes::Processes;
 use server::client::{Client, ClientOptions};
 use server::processes::free_ports;
-use server::{ClusterConfig, GrpcConfig, NodeRole};
+use server::{ClusterConfig, NodeRole};
 use shardlab::shardmaster::{ConfigNum, GroupId};
 use std::path::Path;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ pub struct Shardlab {
     pub http: Store,
     /// The address of this interface.
     pub http_address: String,
-    grpc: GrpcConfig,
+    config: ClusterConfig,
     client: Arc<Client>,
 }
 
@@ -59,14 +59,11 @@ impl Shardlab {
         let gateway = config.nodes.values_mut().find(|node| node.name == NODES[1]);
         gateway.expect("the node was added").http = Some(http_address.clone());
         let file = dir.join("cluster.toml");
-        let mut grpc = GrpcConfig::default();
         if serves_grpc {
             let addresses = ports[NODES.len() + 1..].iter().map(|port| format!("127.0.0.1:{port}"));
-            grpc.nodes.extend(NODES.map(String::from).into_iter().zip(addresses));
+            config.nodes.values_mut().zip(addresses).for_each(|(node, it)| node.grpc = Some(it));
         }
-        config
-            .save_with_grpc(&file, &grpc)
-            .map_err(|why| format!("cannot write `{}`: {why}", file.display()))?;
+        config.save(&file).map_err(|why| format!("cannot write `{}`: {why}", file.display()))?;
         let mut members = Processes::new(dir);
         for name in NODES {
             let file = file.display().to_string();
@@ -91,7 +88,7 @@ impl Shardlab {
             store: Store::Shardlab(client.clone()),
             http,
             http_address,
-            grpc,
+            config,
             client,
         })
     }
@@ -102,7 +99,8 @@ impl Shardlab {
         let leader = nodes.find(|(node, status)| {
             node.role != NodeRole::Controller && status.as_ref().is_some_and(|it| it.is_leader)
         });
-        let address = &self.grpc.nodes[&leader.ok_or("the group has no leader")?.0.name];
+        let leader = &self.config.nodes[&leader.ok_or("the group has no leader")?.0.id];
+        let address = leader.grpc.as_ref().ok_or("the leader does not serve gRPC")?;
         let mut all = Vec::new();
         for _ in 0..connections {
             all.push(GrpcConnection::open(address, sends_ids).await?);

@@ -62,14 +62,7 @@ fn restore_keys<'a>(
                 count(&mut counted, &keys);
                 Some(Ok(keys))
             }
-            Ok(
-                Part::Objects(_)
-                | Part::RingEnd(_)
-                | Part::Header(_)
-                | Part::End(_)
-                | Part::PartialEnd(..)
-                | Part::End(..),
-            ) => None,
+            Ok(Part::Objects(_) | Part::RingEnd(_) | Part::Header(_) | Part::End(..)) => None,
             Err(error) => Some(Err(error)),
         });
         client.procedures().restore(parts, |error| BackupError::Client(error.into())).await?;

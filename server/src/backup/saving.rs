@@ -87,7 +87,6 @@ impl BackupSink for BackupWriter {
     }
 }
 
-#[doc(hidden)]
 impl From<SaveError<BackupError>> for BackupError {
     fn from(error: SaveError<BackupError>) -> BackupError {
         match error {

@@ -39,9 +39,6 @@ struct JsonReport {
     writes: JsonStats,
     not_started: u64,
     in_flight: u64,
-    /// The same two numbers, under their names in the first release.
-    not_begun: u64,
-    under_way: u64,
 }
 
 #[derive(Serialize)]
@@ -53,9 +50,6 @@ struct JsonStats {
     refused: u64,
     unknown: u64,
     latency_us: Option<serde_json::Map<String, serde_json::Value>>,
-    /// `completed` and `timed_out`, under their names in the first release.
-    finished: u64,
-    unanswered: u64,
 }
 
 impl Report {
@@ -87,8 +81,6 @@ impl Report {
             writes: self.plain(&self.tally.writes),
             not_started: self.not_started,
             in_flight: self.tally.in_flight(),
-            not_begun: self.not_started,
-            under_way: self.tally.in_flight(),
         };
         serde_json::to_string(&plain).expect("the report is valid JSON")
     }
@@ -106,8 +98,6 @@ impl Report {
             refused: stats.refused,
             unknown: stats.unknown,
             latency_us: (!stats.latency.is_empty()).then(|| percentiles.collect()),
-            finished: stats.completed,
-            unanswered: stats.reads_without_reply,
         }
     }
 
@@ -120,7 +110,7 @@ impl Report {
         write!(f, "{name:<8}{} done, {:.0}/s", stats.latency.len(), self.per_second(stats))?;
         if !stats.latency.is_empty() {
             for (name, percent) in PERCENTILES {
-                write!(f, "  {name} {}", format_duration(stats.percentile(percent)))?;
+                write!(f, "  {name} {:.2?}", stats.percentile(percent))?;
             }
         }
         writeln!(f)
@@ -189,16 +179,6 @@ fn counted(count: u64, noun: &str) -> String {
     format!("{count} {noun}{plural}")
 }
 
-/// Formats a duration in microseconds, milliseconds or seconds.
-fn format_duration(time: Duration) -> String {
-    let micros = time.as_micros();
-    match micros {
-        ..1_000 => format!("{micros} us"),
-        1_000..1_000_000 => format!("{:.2} ms", micros as f64 / 1e3),
-        _ => format!("{:.2} s", micros as f64 / 1e6),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::super::settings::{OperationKind, tests::settings};
@@ -240,8 +220,8 @@ mod tests {
     fn the_text_report_has_lines_for_reads_writes_errors_and_notes() {
         let mut report = report();
         report.settings.pace = Pace::Fixed(100);
-        let expected = "reads   1000 done, 100/s  min 10 us  p50 5.00 ms  p90 9.01 ms  p99 9.90 ms  \
-                    p99.9 10.01 ms  max 10.01 ms\n\
+        let expected = "reads   1000 done, 100/s  min 10.00µs  p50 5.00ms  p90 9.01ms  p99 9.90ms  \
+                    p99.9 10.01ms  max 10.01ms\n\
                     writes  0 done, 0/s\n\
                     errors  2 writes with an unknown outcome, 1 write refused\n";
         assert_eq!(report.to_string(), expected);

@@ -10,7 +10,7 @@ use labrpc::Env;
 use shardlab::ring::{CausalContext, RingError, WriteRequest};
 
 /// What a load test runs against.
-#[allow(clippy::large_enum_variant, reason = "released, and a test has only one")]
+#[allow(clippy::large_enum_variant, reason = "a load test has only one")]
 pub enum BenchStore {
     Cluster(Client),
     /// The keys must be those whose last writer wins, because the test writes without reading.

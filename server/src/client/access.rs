@@ -23,7 +23,6 @@ impl Client {
     }
 }
 
-#[doc(hidden)]
 impl ClusterAccess for Client {
     fn env(&self) -> Env {
         self.host.env()
@@ -111,7 +110,6 @@ impl ClusterAccess for Client {
     }
 }
 
-#[doc(hidden)]
 impl From<ClusterError> for ClientError {
     fn from(error: ClusterError) -> ClientError {
         match error {

@@ -1,7 +1,7 @@
 //! Writes with a condition.
 //!
-//! A program may pass the number in an `ETag` of HTTP wherever a version is expected. The two ranges
-//! of numbers do not overlap.
+//! A program may pass the number in an `ETag` of HTTP wherever a version is expected. The two
+//! ranges of numbers do not overlap.
 
 use super::{Client, ClientError, Incarnation};
 use bytes::Bytes;

@@ -58,7 +58,6 @@ impl Watch {
     }
 }
 
-#[doc(hidden)]
 impl From<FeedError> for WatchError {
     fn from(error: FeedError) -> WatchError {
         match error {

@@ -68,6 +68,7 @@
 //! [`labrpc::net::certificate_name`].
 
 use super::certificate_authority::{CLIENT, NAME_PLACEHOLDER};
+use super::grpc_config::GrpcConfig;
 use super::protocol_config::{MemcachedConfig, ProtocolAddresses, RedisConfig};
 use super::storage_config::StorageConfig;
 use crate::files::{ConfigError, read_secret, read_tls};
@@ -95,6 +96,8 @@ pub struct NodeConfig {
     pub listen: Option<String>,
     /// Where this node listens for HTTP, if that differs from [`HttpConfig::listen`].
     pub http: Option<String>,
+    /// Where this node listens for gRPC, if that differs from [`GrpcConfig::listen`].
+    pub grpc: Option<String>,
     /// Where this node listens for Redis and memcached, if that differs from the other nodes.
     pub protocols: ProtocolAddresses,
     pub dir: PathBuf,
@@ -148,6 +151,7 @@ pub struct ClusterConfig {
     /// name of a node, or `client`.
     pub tls: Option<TlsFiles>,
     pub http: HttpConfig,
+    pub grpc: GrpcConfig,
     pub redis: RedisConfig,
     pub memcached: MemcachedConfig,
     pub storage: StorageConfig,
@@ -166,6 +170,7 @@ impl ClusterConfig {
             secret_file: None,
             tls: None,
             http: HttpConfig::default(),
+            grpc: GrpcConfig::default(),
             redis: RedisConfig::default(),
             memcached: MemcachedConfig::default(),
             storage: StorageConfig::default(),
@@ -198,6 +203,7 @@ impl ClusterConfig {
             address,
             listen,
             http,
+            grpc: None,
             protocols,
             dir,
             joins,
@@ -226,6 +232,7 @@ impl ClusterConfig {
             ("address", Some(address)),
             ("listen", node.listen.as_ref()),
             ("http", node.http.as_ref()),
+            ("grpc", node.grpc.as_ref()),
         ];
         let protocols = node.protocols.iter().map(|(field, address)| (field, Some(address)));
         for (field, address) in addresses.into_iter().chain(protocols) {
@@ -263,6 +270,7 @@ impl ClusterConfig {
     }
 
     pub(crate) fn check(&self) -> Result<(), String> {
+        self.check_grpc()?;
         if self.cluster == 0 || i64::try_from(self.cluster).is_err() {
             return Err(format!(
                 "`cluster` is {}: use a number from 1 to {}",

@@ -74,13 +74,13 @@ fn a_node_has_a_url_that_other_machines_can_use() {
 
 #[test]
 fn a_saved_configuration_loads_unchanged() {
-    let dir = std::env::temp_dir().join(format!("shardlab-config-{}", std::process::id()));
+    let temporary = tempfile::tempdir().unwrap();
+    let dir = temporary.path().join("config");
     std::fs::create_dir_all(&dir).unwrap();
     let path = dir.join("cluster.toml");
     let config = ClusterConfig::parse(EXAMPLE, &dir).unwrap();
     config.save(&path).unwrap();
     assert_eq!(ClusterConfig::load(&path).unwrap(), config);
-    std::fs::remove_dir_all(&dir).unwrap();
 }
 
 #[test]

@@ -250,13 +250,6 @@ mod tests {
     use super::*;
     use crate::files::running_pid;
 
-    fn fresh(name: &str) -> PathBuf {
-        let path =
-            std::env::temp_dir().join(format!("shardlab-data-dir-{}-{name}", std::process::id()));
-        let _ = fs::remove_dir_all(&path);
-        path
-    }
-
     fn identity(cluster: u64, node: u32) -> NodeIdentity {
         let (role, initial_members) = (NodeRole::Controller, vec![NodeId(1), NodeId(2)]);
         NodeIdentity {
@@ -281,7 +274,8 @@ mod tests {
 
     #[test]
     fn a_data_directory_accepts_only_the_node_that_created_it() {
-        let path = fresh("identity");
+        let temporary = tempfile::tempdir().unwrap();
+        let path = temporary.path().join("node");
         run(&path, &identity(7, 1)).unwrap();
         run(&path, &identity(7, 1)).unwrap();
         let mut larger = identity(7, 1);
@@ -311,12 +305,12 @@ mod tests {
             matches!(without_identity, Err(DataDirError::NoIdentity { .. })),
             "the directory is not new"
         );
-        fs::remove_dir_all(&path).unwrap();
     }
 
     #[test]
     fn a_node_that_has_run_does_not_start_without_its_disk() {
-        let path = fresh("disk");
+        let temporary = tempfile::tempdir().unwrap();
+        let path = temporary.path().join("node");
         // Simulate two failed starts: one before the host has created its files, and one before the
         // identity is recorded.
         drop(DataDir::lock(&path, &identity(7, 1)).unwrap());
@@ -331,14 +325,14 @@ mod tests {
         assert!(refused().contains("the node has run before"), "{}", refused());
         fs::create_dir(path.join(DISK)).unwrap();
         assert!(refused().contains("the node has run before"), "an empty disk: {}", refused());
-        fs::remove_dir_all(&path).unwrap();
     }
 
     /// Both nodes can find an empty directory, but only one may record its identity.
     #[test]
     fn of_two_nodes_that_start_at_once_only_one_gets_a_new_directory() {
         for round in 0..100 {
-            let path = fresh(&format!("race-{round}"));
+            let temporary = tempfile::tempdir().unwrap();
+            let path = temporary.path().join("node");
             let barrier = std::sync::Barrier::new(2);
             let start = |node| {
                 barrier.wait();
@@ -349,13 +343,13 @@ mod tests {
                 [start(1), other.join().unwrap()]
             });
             assert!(started[0] != started[1], "round {round}: {started:?}");
-            fs::remove_dir_all(&path).unwrap();
         }
     }
 
     #[test]
     fn a_locked_data_directory_shows_the_process_id() {
-        let path = fresh("pid");
+        let temporary = tempfile::tempdir().unwrap();
+        let path = temporary.path().join("node");
         assert_eq!(running_pid(&path).unwrap(), None);
         let data_dir = DataDir::lock(&path, &identity(7, 1)).unwrap();
         let pid = std::process::id();
@@ -365,12 +359,12 @@ mod tests {
         let _inherited = data_dir._lock.0.try_clone().unwrap();
         drop(data_dir);
         assert_eq!(running_pid(&path).unwrap(), None);
-        fs::remove_dir_all(&path).unwrap();
     }
 
     #[test]
     fn reading_the_process_id_never_prevents_a_start() {
-        let path = fresh("readers");
+        let temporary = tempfile::tempdir().unwrap();
+        let path = temporary.path().join("node");
         drop(DataDir::lock(&path, &identity(7, 1)).unwrap());
         let read = path.clone();
         let reader = std::thread::spawn(move || (0..2_000).for_each(|_| _ = running_pid(&read)));
@@ -378,6 +372,5 @@ mod tests {
             drop(DataDir::lock(&path, &identity(7, 1)).unwrap());
         }
         reader.join().unwrap();
-        fs::remove_dir_all(&path).unwrap();
     }
 }

@@ -47,9 +47,10 @@ struct TomlConfig {
     removed: Vec<TomlRemovedNode>,
 }
 
+/// The table `[tls]`, with its paths as they are written.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct TomlTls {
+pub struct TomlTls {
     pub ca_file: String,
     pub cert_file: String,
     pub key_file: String,
@@ -111,65 +112,13 @@ struct TomlRemovedNode {
     joined: bool,
 }
 
-fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
-}
-
-/// All that the file says. Programs construct a [`ClusterConfig`] field by field, so it cannot
-/// grow, and a new table becomes a field of this type.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct ClusterDocument {
-    pub config: ClusterConfig,
-    pub grpc: GrpcConfig,
 }
 
 impl ClusterConfig {
     /// Reads a configuration file. Fails if the file is unreadable or the configuration invalid.
     pub fn load(path: &Path) -> Result<ClusterConfig, ConfigError> {
-        Ok(ClusterDocument::load(path)?.config)
-    }
-
-    /// Like [`ClusterConfig::load`], but also returns the settings for gRPC.
-    pub fn load_with_grpc(path: &Path) -> Result<(ClusterConfig, GrpcConfig), ConfigError> {
-        ClusterDocument::load(path).map(|document| (document.config, document.grpc))
-    }
-
-    #[cfg(test)]
-    pub(crate) fn parse(text: &str, base: &Path) -> Result<ClusterConfig, String> {
-        Ok(ClusterDocument::parse(text, base)?.config)
-    }
-
-    /// Writes the file atomically and durably. An existing file keeps its comments, and its
-    /// settings for gRPC.
-    pub fn save(&self, path: &Path) -> std::io::Result<()> {
-        self.replacing(path).save(path)
-    }
-
-    /// Like [`ClusterConfig::save`], but replaces the settings for gRPC.
-    pub fn save_with_grpc(&self, path: &Path, grpc: &GrpcConfig) -> std::io::Result<()> {
-        let mut document = self.replacing(path);
-        document.grpc = grpc.clone();
-        document.save(path)
-    }
-
-    /// This configuration with the other tables of a file, if that is valid.
-    fn replacing(&self, path: &Path) -> ClusterDocument {
-        let config = self.clone();
-        match ClusterDocument::load(path) {
-            Ok(document) => ClusterDocument { config, ..document },
-            Err(_) => ClusterDocument::new(config),
-        }
-    }
-}
-
-impl ClusterDocument {
-    /// The other tables have their defaults.
-    pub fn new(config: ClusterConfig) -> ClusterDocument {
-        ClusterDocument { config, grpc: GrpcConfig::default() }
-    }
-
-    /// Reads a configuration file. Fails if the file is unreadable or the configuration invalid.
-    pub fn load(path: &Path) -> Result<ClusterDocument, ConfigError> {
         let location = path.display().to_string();
         let text = text::read(path, TextLimits::SMALL).map_err(|error| ConfigError {
             location: location.clone(),
@@ -177,10 +126,10 @@ impl ClusterDocument {
         })?;
         // Paths in the file are relative to the file.
         let base = path.parent().map(PathBuf::from).unwrap_or_default();
-        ClusterDocument::parse(&text, &base).map_err(|problem| ConfigError { location, problem })
+        ClusterConfig::parse(&text, &base).map_err(|problem| ConfigError { location, problem })
     }
 
-    fn parse(text: &str, base: &Path) -> Result<ClusterDocument, String> {
+    pub(crate) fn parse(text: &str, base: &Path) -> Result<ClusterConfig, String> {
         let file: TomlConfig = parse_toml(text, "docs/reference/cluster.md", keys::OF_CONFIG)?;
         let TomlConfig {
             cluster,
@@ -190,7 +139,7 @@ impl ClusterDocument {
             this_node,
             tls,
             http,
-            mut grpc,
+            grpc,
             redis,
             memcached,
             storage,
@@ -207,16 +156,24 @@ impl ClusterDocument {
         let token_file = token_file.map(|file| resolve(base, file));
         let http = HttpConfig { listen, token_file, tls: http_tls };
         let new = ClusterConfig { storage, ..ClusterConfig::new(cluster) };
-        let mut config =
-            ClusterConfig { shards, secret_file, tls, http, redis, memcached, this_node, ..new };
+        let mut config = ClusterConfig {
+            shards,
+            secret_file,
+            tls,
+            http,
+            grpc,
+            redis,
+            memcached,
+            this_node,
+            ..new
+        };
         for TomlRemovedNode { name, role, id, joined } in removed {
             let (role, id) = role_and_id(&name, role, id)?;
             config.removed.insert(id, RemovedNode { name, role, joined });
         }
         for node in node {
             let TomlNode { name, role, id, address, listen, http, dir, joins, replaces, .. } = node;
-            let TomlNode { redis, memcached, discovery, .. } = node;
-            grpc.nodes.extend(node.grpc.map(|address| (name.clone(), address)));
+            let TomlNode { grpc, redis, memcached, discovery, .. } = node;
             let (role, id) = role_and_id(&name, role, id)?;
             let dir = resolve(base, dir.as_deref().unwrap_or(&name));
             config.add(NodeConfig {
@@ -226,6 +183,7 @@ impl ClusterDocument {
                 address,
                 listen,
                 http,
+                grpc,
                 protocols: ProtocolAddresses { redis, memcached, discovery },
                 dir,
                 joins,
@@ -233,22 +191,21 @@ impl ClusterDocument {
             })?;
         }
         config.check()?;
-        grpc.check(&config)?;
-        Ok(ClusterDocument { config, grpc })
+        Ok(config)
     }
 
     /// Writes the file atomically and durably. An existing file keeps its comments.
     pub fn save(&self, path: &Path) -> std::io::Result<()> {
         let base = path.parent().unwrap_or(Path::new(""));
-        let print = |document: &ClusterDocument, format| {
-            let file = TomlConfig { format, ..document.to_toml(base) };
+        let print = |config: &ClusterConfig, format| {
+            let file = TomlConfig { format, ..config.to_toml(base) };
             toml::to_string(&file).expect("the configuration is valid TOML")
         };
         let layout = TomlLayout {
             identity: "name",
             renamed: keys::OF_CONFIG,
             normalize: &|text| {
-                Some(print(&ClusterDocument::parse(text, base).ok()?, format::format_of(text)))
+                Some(print(&ClusterConfig::parse(text, base).ok()?, format::format_of(text)))
             },
         };
         layout.save(path, &print(self, format::to_write(path)))
@@ -256,7 +213,6 @@ impl ClusterDocument {
 
     /// Omits roles and ids that the names imply. Paths inside `base` become relative to it.
     fn to_toml(&self, base: &Path) -> TomlConfig {
-        let ClusterDocument { config, grpc } = self;
         let relative = |path: &Path| path.strip_prefix(base).unwrap_or(path).display().to_string();
         let explicit = |name: &str, role: NodeRole, id: NodeId| {
             let implied = parse_name(name);
@@ -274,7 +230,7 @@ impl ClusterDocument {
                 address,
                 listen,
                 http,
-                grpc: grpc.nodes.get(&name).cloned(),
+                grpc: node.grpc.clone(),
                 redis,
                 memcached,
                 discovery,
@@ -290,27 +246,27 @@ impl ClusterDocument {
             TomlRemovedNode { name, role, id, joined }
         };
         TomlConfig {
-            cluster: config.cluster,
-            shards: config.shards,
+            cluster: self.cluster,
+            shards: self.shards,
             format: None,
-            secret_file: config.secret_file.as_deref().map(relative),
-            this_node: config.this_node.clone(),
-            storage: config.storage,
-            tls: config.tls.as_ref().map(|files| TomlTls {
+            secret_file: self.secret_file.as_deref().map(relative),
+            this_node: self.this_node.clone(),
+            storage: self.storage,
+            tls: self.tls.as_ref().map(|files| TomlTls {
                 ca_file: relative(&files.ca),
                 cert_file: relative(&files.cert),
                 key_file: relative(&files.key),
             }),
             http: TomlHttp {
-                listen: config.http.listen.clone(),
-                token_file: config.http.token_file.as_deref().map(relative),
-                tls: config.http.tls,
+                listen: self.http.listen.clone(),
+                token_file: self.http.token_file.as_deref().map(relative),
+                tls: self.http.tls,
             },
-            grpc: GrpcConfig { nodes: Default::default(), ..grpc.clone() },
-            redis: config.redis.clone(),
-            memcached: config.memcached.clone(),
-            node: config.nodes.values().map(node).collect(),
-            removed: config.removed.iter().map(removed).collect(),
+            grpc: self.grpc.clone(),
+            redis: self.redis.clone(),
+            memcached: self.memcached.clone(),
+            node: self.nodes.values().map(node).collect(),
+            removed: self.removed.iter().map(removed).collect(),
         }
     }
 }

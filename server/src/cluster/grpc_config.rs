@@ -1,44 +1,38 @@
-//! The part of the configuration file for gRPC. It stands beside [`ClusterConfig`], because
-//! programs construct that type field by field.
+//! The part of the cluster configuration for gRPC.
 
 use super::config::{ClusterConfig, NodeConfig, is_host_and_port};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use std::ops::Not;
 
 /// How nodes serve gRPC. The token is that of [`crate::HttpConfig`].
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-#[non_exhaustive]
 pub struct GrpcConfig {
-    /// Where nodes without their own address listen, as `host:port`.
+    /// Where nodes listen, as `host:port`. A node can have its own [`NodeConfig::grpc`].
     pub listen: Option<String>,
     /// Whether nodes use the certificates of the cluster. Clients then need a certificate, too.
     #[serde(skip_serializing_if = "Not::not")]
     pub tls: bool,
-    /// The own addresses of nodes, by name. The file has each in its `[[node]]`.
-    #[serde(skip)]
-    pub nodes: BTreeMap<String, String>,
 }
 
-impl GrpcConfig {
-    /// Returns where a node listens, as `host:port`; `None` if it does not.
-    pub fn listen_of(&self, node: &NodeConfig) -> Option<&str> {
-        self.nodes.get(&node.name).or(self.listen.as_ref()).map(String::as_str)
+impl ClusterConfig {
+    /// Returns where a node listens for gRPC, as `host:port`; `None` if it does not.
+    pub fn grpc_listen<'a>(&'a self, node: &'a NodeConfig) -> Option<&'a str> {
+        node.grpc.as_deref().or(self.grpc.listen.as_deref())
     }
 
-    /// Returns where clients connect to a node.
-    pub fn advertised(&self, node: &NodeConfig) -> Option<String> {
-        node.advertised(self.listen_of(node)?)
+    /// Returns where gRPC clients connect to a node.
+    pub fn grpc_advertised(&self, node: &NodeConfig) -> Option<String> {
+        node.advertised(self.grpc_listen(node)?)
     }
 
-    pub(crate) fn check(&self, cluster: &ClusterConfig) -> Result<(), String> {
-        let common = self.listen.iter().map(|address| ("`listen` of `[grpc]`".into(), address));
-        let own = self.nodes.iter().map(|(name, it)| (format!("node `{name}`: `grpc`"), it));
-        if let Some((key, address)) = own.chain(common).find(|(_, it)| !is_host_and_port(it)) {
-            return Err(format!("{key} is `{address}`: use host:port, for example 127.0.0.1:7001"));
+    pub(crate) fn check_grpc(&self) -> Result<(), String> {
+        if let Some(address) = self.grpc.listen.as_ref().filter(|it| !is_host_and_port(it)) {
+            return Err(format!(
+                "`listen` of `[grpc]` is `{address}`: use host:port, for example 127.0.0.1:7001"
+            ));
         }
-        if self.tls && cluster.tls.is_none() {
+        if self.grpc.tls && self.tls.is_none() {
             return Err("`tls` of `[grpc]` needs the certificates of `[tls]`: add them".into());
         }
         Ok(())

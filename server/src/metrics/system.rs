@@ -64,14 +64,14 @@ mod tests {
 
     #[test]
     fn this_process_and_its_files_are_measured() {
-        let dir = std::env::temp_dir().join(format!("shardlab-usage-{}", std::process::id()));
+        let temporary = tempfile::tempdir().unwrap();
+        let dir = temporary.path().join("usage");
         let disk = dir.join(DISK);
         fs::create_dir_all(&disk).unwrap();
         for (file, size) in [("log-1", 10), ("log-2.tmp", 5), ("snap-1-1", 100), ("identity", 7)] {
             fs::write(disk.join(file), vec![0; size]).unwrap();
         }
         let usage = SystemUsage::measure(&dir);
-        fs::remove_dir_all(&dir).unwrap();
         assert_eq!((usage.log_bytes, usage.snapshot_bytes), (Some(15), Some(100)));
         assert!(usage.cpu_time > Some(Duration::ZERO), "{usage:?}");
         if cfg!(target_os = "linux") {

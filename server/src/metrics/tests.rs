@@ -14,19 +14,17 @@ use prometheus_client::metrics::MetricType;
 use shardlab::raft::Totals;
 use shardlab::shardmaster::{ConfigNum, GroupId, ShardId};
 use std::collections::BTreeSet;
-use std::path::PathBuf;
 use std::time::Duration;
 
 const ROLE: NodeRole = NodeRole::Group(GroupId(1));
 
 /// An empty data directory, which is deleted when this value is dropped.
-struct TestDir(PathBuf);
+struct TestDir(tempfile::TempDir);
 
 impl TestDir {
-    fn new(test: &str) -> TestDir {
-        let name = format!("shardlab-metrics-{}-{test}", std::process::id());
-        let dir = std::env::temp_dir().join(name);
-        std::fs::create_dir_all(dir.join("disk")).unwrap();
+    fn new() -> TestDir {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::create_dir_all(dir.path().join("disk")).unwrap();
         TestDir(dir)
     }
 
@@ -36,7 +34,7 @@ impl TestDir {
             name: name.into(),
             role: ROLE,
             address: "localhost:7101".into(),
-            data_dir: self.0.display().to_string(),
+            data_dir: self.0.path().display().to_string(),
             boot: 3,
             http: String::new(),
             protocols: Default::default(),
@@ -46,17 +44,11 @@ impl TestDir {
 
     /// Each file has two certificates. From 2050 on, a certificate has another format for times.
     fn certificates(&self) -> TlsFiles {
-        let [ca, cert] = ["ca.pem", "node.pem"].map(|name| self.0.join(name));
+        let [ca, cert] = ["ca.pem", "node.pem"].map(|name| self.0.path().join(name));
         std::fs::write(&ca, self_signed_until([2000, 2050]).1).unwrap();
         let (key, chain) = self_signed_until([2030, 2040]);
         std::fs::write(&cert, key + &chain).unwrap();
         TlsFiles { ca, key: cert.clone(), cert }
-    }
-}
-
-impl Drop for TestDir {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.0);
     }
 }
 
@@ -110,7 +102,7 @@ fn group() -> ServiceStatus {
 
 #[test]
 fn the_text_contains_each_metric_with_its_type_and_labels() {
-    let dir = TestDir::new("complete");
+    let dir = TestDir::new();
     let metrics = dir.metrics("g1-1");
     metrics.record_request("http", "get", "ok", Duration::from_millis(5));
     metrics.set_storage(0, Some(10));
@@ -130,9 +122,9 @@ fn the_text_contains_each_metric_with_its_type_and_labels() {
 
 #[test]
 fn the_samples_have_the_values_of_the_status() {
-    let dir = TestDir::new("values");
+    let dir = TestDir::new();
     let metrics = dir.metrics("g1-1");
-    std::fs::write(dir.0.join("disk/log-1"), "twelve bytes").unwrap();
+    std::fs::write(dir.0.path().join("disk/log-1"), "twelve bytes").unwrap();
     for outcome in ["ok", "ok", "unknown"] {
         metrics.record_request("http", "put", outcome, Duration::from_secs(1));
     }
@@ -179,7 +171,7 @@ fn the_samples_have_the_values_of_the_status() {
 
 #[test]
 fn a_node_without_values_omits_the_metric_and_names_are_escaped() {
-    let dir = TestDir::new("omitted");
+    let dir = TestDir::new();
     let unknown = Status { service: None, is_leader: false, leader: None, ..status(group()) };
     let text = dir.metrics("a\"b\\").render(&unknown);
     assert!(!text.contains("shardlab_shards") && !text.contains("shardlab_requests_total"));

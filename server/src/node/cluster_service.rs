@@ -11,7 +11,6 @@ use crate::cluster::config::{ClusterConfig, NodeConfig, NodeRole};
 use crate::cluster::data_dir::{DataDir, NodeIdentity};
 use crate::cluster::features::report_old_peers;
 use crate::cluster::group_settings;
-use crate::cluster::grpc_config::GrpcConfig;
 use crate::cluster::load::LoadRecorder;
 use crate::cluster::pings;
 use crate::cluster::registry::{NodeInfo, Registry};
@@ -59,28 +58,12 @@ pub async fn run(
     events: Option<&Path>,
     stop: impl Future<Output = ()>,
 ) -> Result<(), NodeError> {
-    run_with_grpc(cluster, &GrpcConfig::default(), name, bug, events, stop).await
-}
-
-/// Like [`run`], but the node also serves gRPC if `grpc` has an address for it.
-///
-/// # Errors
-/// As for [`run`].
-pub async fn run_with_grpc(
-    cluster: &ClusterConfig,
-    grpc: &GrpcConfig,
-    name: &str,
-    bug: Option<PlantedBug>,
-    events: Option<&Path>,
-    stop: impl Future<Output = ()>,
-) -> Result<(), NodeError> {
-    with_stop(stop, |stop| run_boxed(cluster, grpc, name, bug, events, stop)).await
+    with_stop(stop, |stop| run_boxed(cluster, name, bug, events, stop)).await
 }
 
 #[inline(never)]
 fn run_boxed<'a>(
     cluster: &'a ClusterConfig,
-    grpc: &'a GrpcConfig,
     name: &'a str,
     bug: Option<PlantedBug>,
     events: Option<&'a Path>,
@@ -104,20 +87,18 @@ fn run_boxed<'a>(
         let config = ShellConfig {
             host,
             tuning: PlantedBug::tuning(bug),
-            addresses: listeners::plan(cluster, grpc, node),
+            addresses: listeners::plan(cluster, node),
             data_dir: node.dir.clone(),
             location,
             protections: "`secret_file` (--secret-file) or `[tls]`",
         };
-        let service =
-            ClusterService { cluster, grpc, node, bug, events, stop_requested: Arc::default() };
+        let service = ClusterService { cluster, node, bug, events, stop_requested: Arc::default() };
         shell::run(config, service, stop).await
     })
 }
 
 struct ClusterService<'a> {
     cluster: &'a ClusterConfig,
-    grpc: &'a GrpcConfig,
     node: &'a NodeConfig,
     bug: Option<PlantedBug>,
     events: Option<&'a Path>,
@@ -144,8 +125,8 @@ impl NodeService for ClusterService<'_> {
     }
 
     fn prepare(&self, host: &mut HostConfig) -> Result<PreparedNode, NodeError> {
-        let listeners = listeners::bind(self.cluster, self.grpc, self.node, host.tls.as_ref())?;
-        for port in listeners::cluster_exposure(self.cluster, self.grpc, self.node)? {
+        let listeners = listeners::bind(self.cluster, self.node, host.tls.as_ref())?;
+        for port in listeners::cluster_exposure(self.cluster, self.node)? {
             port.log(self.node.id);
         }
         let certificates = self.cluster.tls_files(&self.node.name);

@@ -4,7 +4,6 @@ use super::addresses::{AddressPlan, NodeAddresses};
 use super::exposure::{PortCredential, PortExposure};
 use super::shell::{NodeError, resolve};
 use crate::cluster::config::{ClusterConfig, NodeConfig};
-use crate::cluster::grpc_config::GrpcConfig;
 use crate::files::ConfigError;
 use crate::gateway::Listeners;
 use crate::gateway::http::{Access, ClientLimits, Listener};
@@ -12,12 +11,12 @@ use crate::gateway::tcp::{Port, Ports};
 use labrpc::net::Tls;
 use std::net::{Ipv4Addr, SocketAddr};
 
-pub(super) fn plan(cluster: &ClusterConfig, grpc: &GrpcConfig, node: &NodeConfig) -> AddressPlan {
+pub(super) fn plan(cluster: &ClusterConfig, node: &NodeConfig) -> AddressPlan {
     let addresses = |node: &NodeConfig| {
         let listen = node.listen.clone().map(|listen| ("listen", listen));
         let mut listeners = vec![listen.unwrap_or(("address", node.address.clone()))];
         listeners.extend(cluster.http_listen(node).map(|listen| ("http", listen.into())));
-        listeners.extend(grpc.listen_of(node).map(|listen| ("grpc", listen.into())));
+        listeners.extend(cluster.grpc_listen(node).map(|listen| ("grpc", listen.into())));
         listeners.extend(cluster.protocols_listen(node).iter().map(|(key, it)| (key, it.clone())));
         NodeAddresses { name: node.name.clone(), address: node.address.clone(), listeners }
     };
@@ -43,24 +42,20 @@ struct PortRules {
 impl PortRules {
     /// Returns `None` if the node has no gateway. Fails if other machines could use the node
     /// without a token or certificate.
-    fn of(
-        cluster: &ClusterConfig,
-        grpc: &GrpcConfig,
-        node: &NodeConfig,
-    ) -> Result<Option<PortRules>, NodeError> {
+    fn of(cluster: &ClusterConfig, node: &NodeConfig) -> Result<Option<PortRules>, NodeError> {
         let listen = cluster.protocols_listen(node);
         let resolved = |address: Option<&str>| address.map(resolve).transpose();
         let http = resolved(cluster.http_listen(node))?;
         let redis = resolved(listen.redis.as_deref())?;
         let memcached = resolved(listen.memcached.as_deref())?;
         let discovery = resolved(listen.discovery.as_deref())?;
-        let grpc_address = resolved(grpc.listen_of(node))?;
+        let grpc_address = resolved(cluster.grpc_listen(node))?;
         if [http, redis, memcached, discovery, grpc_address].iter().all(Option::is_none) {
             return Ok(None);
         }
         let access = Access::new(&cluster.http, http.unwrap_or((Ipv4Addr::LOCALHOST, 0).into()))?;
         let grpc_access =
-            grpc_address.map(|address| check_grpc(cluster, grpc, address, &access)).transpose()?;
+            grpc_address.map(|address| check_grpc(cluster, address, &access)).transpose()?;
         let strictest = grpc_access.as_ref().filter(|it| it.demands_token()).unwrap_or(&access);
         let redis_access =
             redis.map(|address| Access::for_redis(cluster, address, strictest)).transpose()?;
@@ -79,13 +74,12 @@ impl PortRules {
 /// If the node would refuse to start with these ports.
 pub fn cluster_exposure(
     cluster: &ClusterConfig,
-    grpc: &GrpcConfig,
     node: &NodeConfig,
 ) -> Result<Vec<PortExposure>, NodeError> {
     let own = resolve(node.listen.as_ref().unwrap_or(&node.address))?;
     let (has_tls, has_secret) = (cluster.tls.is_some(), cluster.secret_file.is_some());
     let mut ports = vec![PortExposure::of_node_port(own, has_tls, has_secret)];
-    let Some(rules) = PortRules::of(cluster, grpc, node)? else { return Ok(ports) };
+    let Some(rules) = PortRules::of(cluster, node)? else { return Ok(ports) };
     let of_memcached =
         if cluster.memcached.tls { PortCredential::Certificate } else { PortCredential::Nothing };
     let with_access = |(address, access): (SocketAddr, Access)| (address, access.credential());
@@ -106,11 +100,10 @@ pub fn cluster_exposure(
 /// gateway.
 pub(super) fn bind(
     cluster: &ClusterConfig,
-    grpc: &GrpcConfig,
     node: &NodeConfig,
     tls: Option<&Tls>,
 ) -> Result<Option<(Listeners, Access, ClientLimits)>, NodeError> {
-    let Some(rules) = PortRules::of(cluster, grpc, node)? else { return Ok(None) };
+    let Some(rules) = PortRules::of(cluster, node)? else { return Ok(None) };
     let has_ports = cluster.protocols_listen(node).iter().next().is_some();
     let kinds = [rules.http.is_some(), rules.grpc.is_some(), has_ports].map(u64::from).iter().sum();
     let limits = ClientLimits::for_cluster(cluster.nodes.len()).for_one_of(kinds);
@@ -120,7 +113,7 @@ pub(super) fn bind(
         address.map(|address| Port::bind(address, tls_if(has_tls))).transpose()
     };
     let http = rules.http.map(|address| Listener::bind(address, tls_if(cluster.http.tls), of_http));
-    let grpc_tls = tls_if(grpc.tls).map(|tls| tls.with_application_protocol("h2"));
+    let grpc_tls = tls_if(cluster.grpc.tls).map(|tls| tls.with_application_protocol("h2"));
     let ((grpc, grpc_access), (redis, redis_access)) = (rules.grpc.unzip(), rules.redis.unzip());
     let grpc = grpc.map(|address| Listener::bind(address, grpc_tls, of_http));
     let grpc = grpc.transpose()?.zip(grpc_access);
@@ -139,13 +132,12 @@ pub(super) fn bind(
 /// Returns who may use gRPC.
 fn check_grpc(
     cluster: &ClusterConfig,
-    grpc: &GrpcConfig,
     address: SocketAddr,
     http: &Access,
 ) -> Result<Access, ConfigError> {
     let invalid = |problem| ConfigError { location: "the cluster configuration".into(), problem };
-    grpc.check(cluster).map_err(invalid)?;
-    Access::for_grpc(cluster, grpc.tls, address, http)
+    cluster.check_grpc().map_err(invalid)?;
+    Access::for_grpc(cluster, cluster.grpc.tls, address, http)
 }
 
 /// memcached has no passwords. So a port needs the operator's consent if other machines can reach
@@ -182,7 +174,8 @@ mod tests {
 
     #[test]
     fn a_port_that_would_bypass_the_token_or_lack_one_is_refused() {
-        let file = std::env::temp_dir().join(format!("shardlab-ports-{}", std::process::id()));
+        let temporary = tempfile::tempdir().unwrap();
+        let file = temporary.path().join("ports");
         std::fs::write(&file, "0123456789abcdef").unwrap();
         let token = format!("http.token_file = {file:?}");
         let redis = format!("redis.listen = {PUBLIC}");
@@ -206,7 +199,7 @@ mod tests {
             let node = "[[node]]\nname = \"m1\"\naddress = \"127.0.0.1:1\"";
             let text = format!("cluster = 7\n{}\n{node}", lines.join("\n"));
             let config = ClusterConfig::parse(&text, Path::new("")).unwrap();
-            let bound = bind(&config, &GrpcConfig::default(), config.find("m1").unwrap(), None);
+            let bound = bind(&config, config.find("m1").unwrap(), None);
             let error = bound.err().expect("the node must not listen").to_string();
             assert!(error.contains(expected), "{lines:?}: {error}");
         }
@@ -217,6 +210,5 @@ mod tests {
             let redis = Access::for_redis(&config, (Ipv4Addr::LOCALHOST, 1).into(), &http).unwrap();
             assert_eq!(redis.admits(None), is_open);
         }
-        std::fs::remove_file(&file).unwrap();
     }
 }

@@ -20,5 +20,5 @@ pub(crate) mod listeners;
 pub(crate) mod planted_bug;
 pub(crate) mod shell;
 
-pub use cluster_service::{run, run_with_grpc};
+pub use cluster_service::run;
 pub use shell::NodeError;

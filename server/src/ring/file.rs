@@ -1,26 +1,28 @@
 //! The file `ring.toml`, which all nodes and clients of a ring share. `docs/reference/ring.md` has
 //! an example.
 
-use super::settings::RingSettings;
+use crate::StorageConfig;
 use crate::cluster::config::is_host_and_port;
+use crate::cluster::file::{TomlTls, is_default};
 use crate::files::format;
-use crate::files::{ConfigError, TomlLayout, parse_toml_without, read_secret, read_tls};
+use crate::files::{ConfigError, TomlLayout, parse_toml, read_secret, read_tls};
 use labrpc::NodeId;
 use labrpc::net::{FIRST_CLIENT, HostConfig};
 use serde::{Deserialize, Serialize};
-use shardlab::ring::{Bug, MAX_VIRTUAL_NODES, Member, MemberTable, Quorums, RingConfig};
+use shardlab::BugId;
+use shardlab::ring::{MAX_VIRTUAL_NODES, Member, MemberTable, Quorums, RingConfig};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use userio::text::{self, TextLimits};
 
 /// The name of the file in the directory of a ring.
 pub const RING_FILE: &str = "ring.toml";
-pub(super) const PAGE: &str = "docs/reference/ring.md";
+const PAGE: &str = "docs/reference/ring.md";
 /// The bytes that a node may send in a round of repairs. Transfers keep to the pace of their links.
 const ROUND_BYTES: u64 = 8 << 20;
 
 /// The configuration of a ring. Its paths are relative to [`RingFile::dir`].
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RingFile {
     /// The directory of this file, and of the data directories.
@@ -28,6 +30,8 @@ pub struct RingFile {
     pub dir: PathBuf,
     /// The id of the ring. Nodes of different rings reject each other.
     pub ring: u64,
+    /// The version of the format. [`RingFile::save`] chooses it.
+    pub format: Option<u32>,
     /// The number of homes of each key. It cannot change.
     pub n: usize,
     /// The quorums of a request that names none.
@@ -41,17 +45,23 @@ pub struct RingFile {
     pub secret_file: Option<PathBuf>,
     /// The token that HTTP clients on other machines must send.
     pub token_file: Option<PathBuf>,
-    /// A known bug to plant in all nodes.
-    pub bug: Option<Bug>,
+    /// The name of a known bug to plant in all nodes.
+    pub bug: Option<String>,
     #[serde(rename = "node")]
     pub nodes: Vec<RingNodeEntry>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub storage: StorageConfig,
+    pub tls: Option<TomlTls>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub http: RingHttp,
 }
 
-/// All that `ring.toml` says. Programs construct a [`RingFile`] field by field, so it cannot grow.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct RingDocument {
-    pub file: RingFile,
-    pub settings: RingSettings,
+/// How the nodes of a ring serve HTTP.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct RingHttp {
+    /// Whether they use the certificates of the ring. Clients then need a certificate, too.
+    pub tls: bool,
 }
 
 /// One node of a ring.
@@ -72,59 +82,32 @@ pub struct RingNodeEntry {
     pub has_left: bool,
 }
 
-impl RingDocument {
+impl RingFile {
     /// Reads the file in a directory. Fails if it is unreadable or invalid.
-    pub fn load(dir: &Path) -> Result<RingDocument, ConfigError> {
+    pub fn load(dir: &Path) -> Result<RingFile, ConfigError> {
         let path = dir.join(RING_FILE);
         let invalid = |problem| ConfigError { location: path.display().to_string(), problem };
         let text = text::read(&path, TextLimits::SMALL).map_err(|error| match path.exists() {
             true => invalid(error.to_string()),
             false => invalid(format!("{error}; create a ring with `ring up`")),
         })?;
-        let (file, settings) = parse(&text).map_err(invalid)?;
-        let file = RingFile { dir: dir.into(), ..file };
+        let file = RingFile { dir: dir.into(), ..parse(&text).map_err(invalid)? };
         file.check().map_err(invalid)?;
-        Ok(RingDocument { file, settings })
+        Ok(file)
     }
 
     /// Writes the file atomically and durably. An existing file keeps its comments.
     pub fn save(&self) -> std::io::Result<()> {
-        self.file.save_with(&self.settings)
-    }
-}
-
-impl RingFile {
-    /// Reads the file in a directory. Fails if it is unreadable or invalid.
-    pub fn load(dir: &Path) -> Result<RingFile, ConfigError> {
-        Ok(RingDocument::load(dir)?.file)
-    }
-
-    /// Writes the file atomically and durably. An existing file keeps its comments.
-    pub fn save(&self) -> std::io::Result<()> {
-        self.save_with(&RingSettings::load(&self.dir).unwrap_or_default())
-    }
-
-    /// Like [`RingFile::save`], and replaces the further settings too.
-    pub fn save_with(&self, settings: &RingSettings) -> std::io::Result<()> {
-        let normalize = &|text: &str| {
-            let (file, settings) = parse(text).ok()?;
-            Some(file.to_text(format::format_of(text), &settings))
-        };
+        let print = |file| toml::to_string(&file).expect("the configuration is valid TOML");
+        let normalize = &|text: &str| parse(text).ok().map(print);
         let path = self.dir.join(RING_FILE);
-        let layout = TomlLayout { identity: "id", aliases: &[], normalize };
-        layout.save(&path, &self.to_text(format::to_write(&path), settings))
+        let layout = TomlLayout { identity: "id", renamed: &[], normalize };
+        layout.save(&path, &print(RingFile { format: format::to_write(&path), ..self.clone() }))
     }
 
-    fn to_text(&self, format: Option<u32>, settings: &RingSettings) -> String {
-        let text = toml::to_string(self).expect("the configuration is valid TOML");
-        let format = format.map(|format| format!("format = {format}\n"));
-        let bug = settings.bug.as_ref().filter(|_| self.bug.is_none());
-        let bug = bug.map_or(String::new(), |name| format!("bug = \"{name}\"\n"));
-        // The first line has the id, and the top level ends at the first node.
-        let (first, rest) = text.split_once('\n').expect("the file has several keys");
-        let tables = toml::to_string(settings).expect("the settings are valid TOML");
-        let gap = if tables.is_empty() { "" } else { "\n" };
-        format!("{first}\n{}{bug}{rest}{gap}{tables}", format.unwrap_or_default())
+    /// The planted bug, if the file names one of the ring.
+    fn planted_bug(&self) -> Option<BugId> {
+        BugId::all().find(|bug| bug.is_of_ring() && Some(bug.name()) == self.bug.as_deref())
     }
 
     /// Returns what is wrong with the configuration, in one line.
@@ -149,8 +132,12 @@ impl RingFile {
             Err(format!("a node needs 1 to {MAX_VIRTUAL_NODES} virtual nodes"))
         } else if self.bug.is_some() && !cfg!(feature = "zoo") {
             Err("this build has no planted bugs: remove `bug`".into())
+        } else if let Some(name) = self.bug.as_ref().filter(|_| self.planted_bug().is_none()) {
+            Err(format!("`bug` is `{name}`: use a bug of the ring (see `list bugs`)"))
+        } else if self.http.tls && self.tls.is_none() {
+            Err("`tls` of `[http]` needs the certificates of `[tls]`: add them".into())
         } else {
-            Ok(())
+            self.storage.check()
         }
     }
 
@@ -187,7 +174,10 @@ impl RingFile {
             quorums: self.quorums(),
             lww_prefixes: self.lww_prefixes.iter().map(|prefix| prefix.clone().into()).collect(),
             round_bytes: ROUND_BYTES,
-            bug: self.bug,
+            bug: match self.planted_bug() {
+                Some(BugId::Ring(bug)) => Some(bug),
+                _ => None,
+            },
             ..RingConfig::new(id, self.seeds())
         }
     }
@@ -198,7 +188,7 @@ impl RingFile {
             .secret_file
             .as_ref()
             .map(|file| read_secret(&userio::path::resolve(&self.dir, file)));
-        let certificates = RingSettings::load(&self.dir)?.tls_files(self, id);
+        let certificates = self.tls_files(id);
         Ok(HostConfig {
             tls: certificates.as_ref().map(read_tls).transpose()?,
             peers: self.nodes.iter().map(|node| (node.id, node.address.clone())).collect(),
@@ -210,11 +200,8 @@ impl RingFile {
     }
 }
 
-fn parse(text: &str) -> Result<(RingFile, RingSettings), String> {
-    let settings = RingSettings::parse(text);
-    let mut others = vec!["format", "storage", "tls", "http"];
-    others.extend(settings.as_ref().is_ok_and(|it| it.bug.is_some()).then_some("bug"));
-    Ok((parse_toml_without(text, PAGE, &others)?, settings?))
+fn parse(text: &str) -> Result<RingFile, String> {
+    parse_toml(text, PAGE, &[])
 }
 
 #[cfg(all(test, feature = "zoo"))]
@@ -224,14 +211,15 @@ mod tests {
     #[test]
     fn a_file_keeps_any_bug_of_the_ring_and_refuses_others() {
         let with = |bug: &str| {
-            let node = "[[node]]\nid = 1\nzone = 1\naddress = \"a:1\"";
+            let node = "[[node]]\nid = 1\nzone = 1\naddress = \"a:1\"\ninitial_virtual_nodes = 1";
             parse(&format!("ring = 1\nn = 1\nr = 1\nw = 1\nsloppy = true\nbug = \"{bug}\"\n{node}"))
         };
         for bug in ["no-incarnation", "old-copy-trusted"] {
-            let (file, settings) = with(bug).unwrap();
-            assert_eq!(settings.bug_of(&file), Some(bug));
-            assert_eq!(parse(&file.to_text(None, &settings)), Ok((file, settings)));
+            let file = with(bug).unwrap();
+            assert_eq!((file.check(), file.planted_bug().map(BugId::name)), (Ok(()), Some(bug)));
+            assert_eq!(parse(&toml::to_string(&file).unwrap()), Ok(file));
         }
-        assert!(with("cached-log-trusted").unwrap_err().contains("line 6"));
+        let error = with("cached-log-trusted").unwrap().check().unwrap_err();
+        assert!(error.contains("use a bug of the ring"), "{error}");
     }
 }

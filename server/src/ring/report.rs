@@ -38,7 +38,6 @@ impl<'a> RingReport<'a> {
     }
 
     /// Adds the column `ROOM` to the table, and the key `room` to each member.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_rooms(self, rooms: NodeRooms) -> RingReport<'a> {
         RingReport { rooms: Some(rooms), ..self }

@@ -3,7 +3,6 @@
 
 use super::file::{RING_FILE, RingFile, RingNodeEntry};
 use super::http::{RingContext, router};
-use super::settings::RingSettings;
 use crate::cluster::admin::{self, AdminReply, AdminRequest};
 use crate::cluster::features::{PeerFeatures, report_old_peers};
 use crate::cluster::scrub::Scrubber;
@@ -32,23 +31,12 @@ pub(super) const FORMAT_FILE: &str = "format";
 /// How often a node reads the file again, for the addresses of nodes that join or move.
 const RELOAD_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Runs a node on the current tokio runtime until `stop` completes.
+/// Runs a node on the current tokio runtime until `stop` completes. The node appends its events and
+/// messages to the file `events`.
 ///
 /// # Errors
 /// [`NodeError`] if the node did not start or could not continue.
 pub async fn run(
-    file: &RingFile,
-    id: NodeId,
-    stop: impl Future<Output = ()>,
-) -> Result<(), NodeError> {
-    run_with_events(file, id, None, stop).await
-}
-
-/// Like [`run`]. The node appends its events and messages to the file `events`.
-///
-/// # Errors
-/// As for [`run`].
-pub async fn run_with_events(
     file: &RingFile,
     id: NodeId,
     events: Option<&Path>,
@@ -69,10 +57,9 @@ fn run_boxed<'a>(
         let Some(node) = file.find(id) else {
             return Err(ConfigError { location, problem: format!("there is no node {id}") }.into());
         };
-        let settings = RingSettings::load(&file.dir)?;
         let config = ShellConfig {
-            host: HostConfig { limits: settings.storage.limits(), ..file.host_config(id)? },
-            tuning: Tuning::new(Vec::new(), settings.bug_of(file).map(String::from)),
+            host: HostConfig { limits: file.storage.limits(), ..file.host_config(id)? },
+            tuning: Tuning::new(Vec::new(), file.bug.clone()),
             addresses: AddressPlan {
                 own: addresses(node),
                 others: file.members().filter(|it| it.id != id).map(addresses).collect(),
@@ -84,7 +71,7 @@ fn run_boxed<'a>(
             location,
             protections: "`secret_file` or `[tls]`",
         };
-        shell::run(config, RingService { file, node, settings, events }, stop).await
+        shell::run(config, RingService { file, node, events }, stop).await
     })
 }
 
@@ -108,13 +95,12 @@ fn addresses(node: &RingNodeEntry) -> NodeAddresses {
 /// Where a node serves HTTP, and to whom.
 fn http_access(
     file: &RingFile,
-    settings: &RingSettings,
     node: &RingNodeEntry,
 ) -> Result<Option<(std::net::SocketAddr, Access)>, NodeError> {
     let Some(address) = node.http.as_deref().map(resolve).transpose()? else { return Ok(None) };
     let token_file = file.token_file.as_ref().map(|token| userio::path::resolve(&file.dir, token));
     // If a ring has a token, a certificate does not replace it.
-    let admits_certificates = settings.has_https() && token_file.is_none();
+    let admits_certificates = file.http.tls && token_file.is_none();
     Ok(Some((address, Access::for_ring(token_file.as_deref(), admits_certificates, address)?)))
 }
 
@@ -124,12 +110,11 @@ fn http_access(
 /// If the node would refuse to start with these ports.
 pub fn ring_exposure(
     file: &RingFile,
-    settings: &RingSettings,
     node: &RingNodeEntry,
 ) -> Result<Vec<PortExposure>, NodeError> {
-    let (has_tls, has_secret) = (settings.has_tls(), file.secret_file.is_some());
+    let (has_tls, has_secret) = (file.tls.is_some(), file.secret_file.is_some());
     let mut ports = vec![PortExposure::of_node_port(resolve(&node.address)?, has_tls, has_secret)];
-    if let Some((address, access)) = http_access(file, settings, node)? {
+    if let Some((address, access)) = http_access(file, node)? {
         ports.push(PortExposure { protocol: "HTTP", address, demands: access.credential() });
     }
     Ok(ports)
@@ -138,7 +123,6 @@ pub fn ring_exposure(
 struct RingService<'a> {
     file: &'a RingFile,
     node: &'a RingNodeEntry,
-    settings: RingSettings,
     events: Option<&'a Path>,
 }
 
@@ -160,16 +144,16 @@ impl NodeService for RingService<'_> {
     }
 
     fn prepare(&self, host: &mut HostConfig) -> Result<Self::Prepared, NodeError> {
-        let RingService { file, node, settings, events } = self;
+        let RingService { file, node, events } = self;
         let names = (node.id.to_string(), format!("zone {}", node.zone));
         let open = |path| EventRecorder::of(node.id, names, MESSAGE_KINDS.into(), Some(path));
         let recorder = events.map(open).transpose()?.map(Arc::new);
         host.event_observer = recorder.clone().map(|recorder| recorder as _);
-        ring_exposure(file, settings, node)?.iter().for_each(|port| port.log(node.id));
-        let Some((address, access)) = http_access(file, settings, node)? else {
+        ring_exposure(file, node)?.iter().for_each(|port| port.log(node.id));
+        let Some((address, access)) = http_access(file, node)? else {
             return Ok((None, recorder));
         };
-        let tls = host.tls.clone().filter(|_| settings.has_https());
+        let tls = host.tls.clone().filter(|_| file.http.tls);
         Ok((Some((Listener::bind(address, tls, ClientLimits::default())?, access)), recorder))
     }
 
@@ -180,7 +164,7 @@ impl NodeService for RingService<'_> {
         (http, recorder): Self::Prepared,
     ) -> Result<Self::Server, NodeError> {
         let (file, id, env) = (self.file, self.node.id, host.env());
-        if self.settings.storage.budget().is_none() {
+        if file.storage.budget().is_none() {
             host.preallocate_log();
         }
         let requests = host.admin_requests(admin::KIND);
@@ -191,7 +175,7 @@ impl NodeService for RingService<'_> {
             let metrics = Metrics::of(id.to_string(), "ring".into(), file.data_dir(id));
             let context = RingContext {
                 clerk: RingClerk::new(host.env(), vec![id]).with_overtime(),
-                metrics: metrics.with_certificates(self.settings.tls_files(file, id).as_ref()),
+                metrics: metrics.with_certificates(file.tls_files(id).as_ref()),
                 config: file.ring_config(id).into(),
                 host: host.clone(),
                 env,
@@ -264,7 +248,7 @@ fn describe(event: &RingEvent) -> String {
 }
 
 async fn start_server(
-    RingService { file, settings, .. }: &RingService<'_>,
+    RingService { file, .. }: &RingService<'_>,
     env: Env,
     recorder: Option<Arc<EventRecorder>>,
 ) -> Result<RingServer, NodeError> {
@@ -273,7 +257,7 @@ async fn start_server(
     // For the requests that the server takes before it follows the clock.
     let clock_offset = wall_clock().saturating_sub(Duration::from_nanos(env.now().nanos()));
     let config = RingConfig { clock_offset, ..file.ring_config(id) };
-    if let Some(bug) = settings.bug_of(file) {
+    if let Some(bug) = &file.bug {
         tracing::warn!(target: "shardlab::node", node = %id, "this node runs with the planted bug {bug}");
     }
     let observer = Box::new(move |event| {
@@ -282,7 +266,7 @@ async fn start_server(
         }
         recorder.as_ref().inspect(|recorder| recorder.note(describe(&event)));
     });
-    let (name, engine) = (format!("ring {}", file.ring), settings.storage.ring_engine());
+    let (name, engine) = (format!("ring {}", file.ring), file.storage.ring_engine());
     let started = RingServer::start_with(env, &name, config, engine, observer).await;
     let server = started.map_err(|why| NodeError::Halted(format!("{why} (see `ring replace`)")))?;
     server.follow_wall_clock(wall_clock);

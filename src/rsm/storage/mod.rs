@@ -167,7 +167,6 @@ impl Storage {
 
     /// About how many bytes of new keys and values still fit, beside the room that the node keeps
     /// for its own work. `None` if the disk tells no size.
-    #[doc(hidden)]
     pub fn room_for_data(&self) -> Option<u64> {
         self.room.report().map(data_bytes)
     }

@@ -65,7 +65,7 @@ pub async fn members(args: MembersArgs) -> CliResult {
     let MembersArgs { group: role, set, json, cluster } = args;
     let (client, local) = cluster.connect().await?;
     if let Some(local) = &local {
-        client.add_to_registry(&local.document.config);
+        client.add_to_registry(&local.config);
     }
     if !set.is_empty() {
         let find = |node: &String| {
@@ -93,11 +93,11 @@ pub async fn replace(args: ReplaceArgs) -> CliResult {
     let _lock = local.lock()?;
     let old = local.find(&node, cluster.timeout).await?.clone();
     let client = local.connect(cluster.timeout).await?;
-    client.add_to_registry(&local.document.config);
+    client.add_to_registry(&local.config);
     let mut site = LocalReplacement { local, client: &client, old: &old, timeout: cluster.timeout };
     let procedures = ClusterProcedures(&client);
     let new = with_disk_warnings(&client, procedures.replace(old.role, old.id, &mut site)).await?;
-    print(match new.and_then(|new| site.local.document.config.nodes.get(&new)) {
+    print(match new.and_then(|new| site.local.config.nodes.get(&new)) {
         Some(new) => format!("{} has replaced {}\n", new.name, old.name),
         None => format!("{} is no longer a member of {}\n", old.name, old.role),
     })
@@ -138,18 +138,14 @@ async fn start_successor(
     deadline: Instant,
 ) -> Result<NodeId, CliError> {
     // An interrupted command may have created the new server.
-    let existing = local
-        .document
-        .config
-        .with_role(old.role)
-        .find(|node| node.replaces.as_ref() == Some(&old.name));
+    let existing =
+        local.config.with_role(old.role).find(|node| node.replaces.as_ref() == Some(&old.name));
     let name = match existing.map(|node| node.name.clone()) {
         Some(name) => name,
         None => create_replacement(local, client, old)?,
     };
-    let new =
-        local.document.config.find(&name).expect("the configuration contains the new node").clone();
-    client.add_to_registry(&local.document.config);
+    let new = local.config.find(&name).expect("the configuration contains the new node").clone();
+    client.add_to_registry(&local.config);
     require_reachable(client, |node| node.id == new.id)?;
     if !new.is_elsewhere() || client.status(new.id, 3 * STATUS_TIMEOUT).await.is_none() {
         let mut supervisor = LocalCluster::supervisor();
@@ -173,9 +169,9 @@ async fn remove_node(
     if !stopped && client.status(node.id, STATUS_TIMEOUT).await.is_some() {
         stop_by_request(client, node.id, &node.name).await?;
     }
-    local.document.config.remove(node.id);
+    local.config.remove(node.id);
     local.save()?;
-    client.add_to_registry(&local.document.config);
+    client.add_to_registry(&local.config);
     sync_registries(client, deadline).await?;
     if local.common_host(client).is_none() {
         note(&format!("`{}` has changed: copy it to the other machines", local.file.display()));
@@ -198,10 +194,10 @@ fn create_replacement(
             old.name
         ))
     })?;
-    let name = local.document.config.next_name(old.role);
+    let name = local.config.next_name(old.role);
     let dir = local.file.parent().unwrap_or(Path::new("")).to_path_buf();
-    add_nodes(&mut local.document, &dir, &host, std::slice::from_ref(&name), true)?;
-    let mut nodes = local.document.config.nodes.values_mut();
+    add_nodes(&mut local.config, &dir, &host, std::slice::from_ref(&name), true)?;
+    let mut nodes = local.config.nodes.values_mut();
     nodes
         .find(|node| node.name == name)
         .into_iter()

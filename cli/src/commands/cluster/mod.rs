@@ -167,7 +167,7 @@ async fn status(StatusArgs { node, json, cluster }: &StatusArgs) -> CliResult {
     let (client, local) = cluster.connect().await?;
     // Include configured nodes that have never run. Their state is `down`.
     if let Some(local) = &local {
-        client.add_to_registry(&local.document.config);
+        client.add_to_registry(&local.config);
     }
     let report = ClusterReport::ask(&client, STATUS_TIMEOUT.min(cluster.timeout));
     let (mut report, mut disks) = futures::future::join(report, disk_problems(&client)).await;
@@ -226,10 +226,10 @@ async fn stop(node: &str, cluster: &ClusterArgs) -> CliResult {
     }
     let (client, local) = cluster.connect().await?;
     if let Some(local) = &local {
-        client.add_to_registry(&local.document.config);
+        client.add_to_registry(&local.config);
     }
     let node = find_node(&client, node, cluster.timeout).await?;
-    let configured = local.as_ref().and_then(|local| local.document.config.nodes.get(&node.id));
+    let configured = local.as_ref().and_then(|local| local.config.nodes.get(&node.id));
     if let Some(node) = configured
         && !node.is_elsewhere()
         && matches!(processes::running_pid(node), Ok(Some(_)))
@@ -249,7 +249,7 @@ async fn stop_process(node: &NodeConfig) -> CliResult {
 
 async fn down(cluster: &ClusterArgs) -> CliResult {
     let local = cluster.local().await?;
-    let remote = local.document.config.nodes.values().filter(|node| node.is_elsewhere());
+    let remote = local.config.nodes.values().filter(|node| node.is_elsewhere());
     let remote = Vec::from_iter(remote.map(|node| &*node.name)).join(", ");
     if !remote.is_empty() {
         note(&format!("warning: use `cluster stop` for the nodes of other machines: {remote}"));
@@ -264,7 +264,7 @@ async fn restart(local: &LocalCluster, node: &NodeConfig, timeout: Duration) -> 
     // A node of another format would not come back, and a new one must not join an old cluster.
     match DataDir::has_owner(&node.dir).map_err(CliError::failed)? {
         true => DataDir::check_format(&node.dir).map_err(CliError::failed)?,
-        false => check_format(&local.document.config)?,
+        false => check_format(&local.config)?,
     }
     let mut supervisor = LocalCluster::supervisor();
     supervisor.stop(node.into(), Signal::TERM).await?;
@@ -272,7 +272,7 @@ async fn restart(local: &LocalCluster, node: &NodeConfig, timeout: Duration) -> 
     let deadline = Instant::now() + timeout;
     local.wait_until_started(&mut supervisor, node, deadline).await?;
     let is_accepted = local.wait_until_accepted(&mut supervisor, node, deadline).await?;
-    let is_alone = local.document.config.with_role(node.role).count() == 1;
+    let is_alone = local.config.with_role(node.role).count() == 1;
     print(match is_accepted || is_alone {
         true => format!("{} is running\n", node.name),
         false => format!("{} is running, but no other server of its group replies\n", node.name),

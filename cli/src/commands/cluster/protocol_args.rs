@@ -2,7 +2,7 @@
 
 use crate::commands::local::LocalPorts;
 use crate::commands::{CliError, CliResult};
-use server::ClusterDocument;
+use server::ClusterConfig;
 
 /// The usual ports of Redis and memcached. Nodes use the ports after them, so that they can run
 /// beside these programs.
@@ -43,15 +43,14 @@ impl ProtocolArgs {
     }
 
     /// Gives each node the ports that it lacks.
-    pub fn apply(&self, document: &mut ClusterDocument, is_new: bool) -> CliResult {
-        let ClusterDocument { config, grpc } = document;
+    pub fn apply(&self, config: &mut ClusterConfig, is_new: bool) -> CliResult {
         let before = &config.clone();
         // These ports are open to all users of the machine, in contrast to such a cluster.
         let is_protected = before.secret_file.is_some() || before.tls.is_some();
         let default = (is_new && !is_protected).then_some(None);
         let redis = self.redis.or(default);
         let memcached = self.memcached.or(default);
-        let mut ports = LocalPorts::of(before, grpc);
+        let mut ports = LocalPorts::of(before);
         let mut choose = |given: Option<u16>, usual: u16, offset: u32| {
             let port = u16::try_from(u32::from(given.unwrap_or(usual)) + offset).map_err(|_| {
                 CliError::usage("there are too few ports after PORT: use a lower number")
@@ -63,8 +62,8 @@ impl ProtocolArgs {
             }
         };
         for (node, nth) in config.nodes.values_mut().zip(1..) {
-            if let (Some(given), None) = (self.grpc, grpc.listen_of(node)) {
-                grpc.nodes.insert(node.name.clone(), choose(given, GRPC_PORT, nth)?);
+            if let (Some(given), None) = (self.grpc, before.grpc_listen(node)) {
+                node.grpc = Some(choose(given, GRPC_PORT, nth)?);
             }
             let listen = before.protocols_listen(node);
             let own = &mut node.protocols;
@@ -84,11 +83,12 @@ impl ProtocolArgs {
 }
 
 /// Returns lines that tell the user how the clients of gRPC, Redis and memcached connect.
-pub fn connection_hints(ClusterDocument { config, grpc }: &ClusterDocument) -> String {
+pub fn connection_hints(config: &ClusterConfig) -> String {
     let Some(first) = config.nodes.values().next() else { return String::new() };
     let addresses = config.protocols_advertised(first);
     let mut hints = String::new();
-    let endpoints = Vec::from_iter(config.nodes.values().filter_map(|node| grpc.advertised(node)));
+    let endpoints =
+        Vec::from_iter(config.nodes.values().filter_map(|node| config.grpc_advertised(node)));
     if !endpoints.is_empty() {
         hints += &format!("gRPC clients: {}\n", endpoints.join(","));
     }

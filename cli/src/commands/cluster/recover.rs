@@ -7,7 +7,7 @@ use crate::commands::target::{ClusterArgs, SECRET};
 use crate::commands::{CliError, CliResult, print};
 use clap::Parser;
 use server::backup::BackupError;
-use server::{ClusterDocument, StoppedServers, save_survivors};
+use server::{StoppedServers, save_survivors};
 use shardlab::operations::{CopyDoubt, Inventory};
 use std::path::PathBuf;
 use userio::path::quoted;
@@ -47,7 +47,7 @@ pub(super) async fn recover(args: &RecoverArgs) -> CliResult {
         return Err(CliError::usage(format!("`{}` exists: use a new file", file.display())));
     }
     let (client, local) = cluster.connect().await?;
-    let nodes = local.iter().flat_map(|local| local.document.config.nodes.values());
+    let nodes = local.iter().flat_map(|local| local.config.nodes.values());
     let dirs = Vec::from_iter(nodes.map(|node| node.dir.clone()));
     let mut stopped =
         StoppedServers::new(&client, [from_disk, &dirs], |it| userio::errln!("{it}"))?;
@@ -99,8 +99,8 @@ fn next_step(file: &str, saved: &Inventory, protection: &str) -> String {
 
 /// The options that protect a new cluster at least as well as this one.
 fn configured_protection(local: &LocalCluster) -> String {
-    let ClusterDocument { config, grpc } = &local.document;
-    let tls = if config.http.tls || grpc.tls || config.redis.tls || config.memcached.tls {
+    let config = &local.config;
+    let tls = if config.http.tls || config.grpc.tls || config.redis.tls || config.memcached.tls {
         " --tls-all"
     } else if config.tls.is_some() {
         " --tls"

@@ -95,20 +95,19 @@ async fn start_group(client: &Client, mut local: LocalCluster, args: &JoinArgs) 
     let role = NodeRole::Group(args.group);
     let deadline = Instant::now() + args.change.cluster.timeout;
     let _lock = local.lock()?;
-    client.add_to_registry(&local.document.config);
+    client.add_to_registry(&local.config);
     if !is_known(client, args.group) {
         // Without the controller, the new servers would stay behind unused.
         ClusterProcedures(client).configuration_for_change().await?;
         let host = local.common_host(client).ok_or_else(|| unknown_group(args.group))?;
         let dir = local.file.parent().unwrap_or(Path::new("")).to_path_buf();
-        let default = local.document.config.with_role(NodeRole::Controller).count() as u32;
+        let default = local.config.with_role(NodeRole::Controller).count() as u32;
         let names = group_node_names(args.group, args.replicas.unwrap_or(default));
-        add_nodes(&mut local.document, &dir, &host, &names, false)?;
+        add_nodes(&mut local.config, &dir, &host, &names, false)?;
         local.save()?;
-        client.add_to_registry(&local.document.config);
+        client.add_to_registry(&local.config);
     }
-    let nodes =
-        Vec::from_iter(local.document.config.with_role(role).filter(|node| !node.is_elsewhere()));
+    let nodes = Vec::from_iter(local.config.with_role(role).filter(|node| !node.is_elsewhere()));
     let mut supervisor = LocalCluster::supervisor();
     for node in &nodes {
         local.start(&mut supervisor, node)?;

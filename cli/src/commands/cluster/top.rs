@@ -40,7 +40,7 @@ pub async fn top(cluster: &ClusterArgs, json: bool) -> CliResult {
     let (client, local) = cluster.connect().await?;
     // Include configured nodes that have never run.
     if let Some(local) = &local {
-        client.add_to_registry(&local.document.config);
+        client.add_to_registry(&local.config);
     }
     if json || !std::io::stdout().is_terminal() {
         let mut collector = Collector::default();

@@ -16,7 +16,7 @@ use server::{
     CertificateAuthority, ClusterConfig, NodeConfig, NodeInfo, NodeRole, ServiceStatus, Status,
     TlsFiles, table_with,
 };
-use server::{ClusterDocument, PortExposure, cluster_exposure};
+use server::{PortExposure, cluster_exposure};
 use shardlab::shardmaster::{ConfigNum, GroupId};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -146,15 +146,15 @@ pub async fn restore<T>(
 fn prepare(args: &UpArgs) -> Result<LocalCluster, CliError> {
     let file = args.dir.join(CONFIG_FILE);
     let is_new = !file.exists();
-    let document = if is_new { create_cluster(args, &file)? } else { load_cluster(args, &file)? };
-    let mut local = LocalCluster { file, document };
-    let before = local.document.clone();
-    let ClusterDocument { config, grpc } = &mut local.document;
+    let config = if is_new { create_cluster(args, &file)? } else { load_cluster(args, &file)? };
+    let mut local = LocalCluster { file, config };
+    let before = local.config.clone();
+    let config = &mut local.config;
     if args.tls_all {
         config.http.tls = true;
         config.redis.tls = true;
         config.memcached.tls = true;
-        grpc.tls = true;
+        config.grpc.tls = true;
     }
     let storage = args.storage.apply(config.storage);
     if storage != config.storage {
@@ -164,14 +164,14 @@ fn prepare(args: &UpArgs) -> Result<LocalCluster, CliError> {
     if let Some(port) = args.http {
         enable_http(&mut local, port)?;
     }
-    args.protocols.apply(&mut local.document, is_new)?;
-    if local.document == before {
+    args.protocols.apply(&mut local.config, is_new)?;
+    if local.config == before {
         return Ok(local);
     }
-    let option = changing_option(args, &before, &local.document);
+    let option = changing_option(args, &before, &local.config);
     require_stopped(local.nodes(), option, "cluster down")?;
-    let token_file = &local.document.config.http.token_file;
-    if let (None, Some(path)) = (&before.config.http.token_file, token_file) {
+    let token_file = &local.config.http.token_file;
+    if let (None, Some(path)) = (&before.http.token_file, token_file) {
         create_token(path)?;
     }
     local.save()?;
@@ -179,19 +179,19 @@ fn prepare(args: &UpArgs) -> Result<LocalCluster, CliError> {
 }
 
 /// An option that has caused the difference between two configurations.
-fn changing_option(args: &UpArgs, old: &ClusterDocument, new: &ClusterDocument) -> &'static str {
+fn changing_option(args: &UpArgs, old: &ClusterConfig, new: &ClusterConfig) -> &'static str {
     let differs = |port: fn(&NodeConfig) -> &Option<String>| {
-        !old.config.nodes.values().map(port).eq(new.config.nodes.values().map(port))
+        !old.nodes.values().map(port).eq(new.nodes.values().map(port))
     };
     let changes = [
-        (old.config.storage != new.config.storage, args.storage.option()),
+        (old.storage != new.storage, args.storage.option()),
         (differs(|node| &node.http), "--http"),
-        (old.config.http.token_file != new.config.http.token_file, "--http"),
-        (old.grpc.nodes != new.grpc.nodes, "--grpc"),
+        (old.http.token_file != new.http.token_file, "--http"),
+        (differs(|node| &node.grpc), "--grpc"),
         (differs(|node| &node.protocols.redis), "--redis"),
         (differs(|node| &node.protocols.memcached), "--memcached"),
         (differs(|node| &node.protocols.discovery), "--memcached"),
-        (old.config.redis.redirects != new.config.redis.redirects, "--redis-redirects"),
+        (old.redis.redirects != new.redis.redirects, "--redis-redirects"),
     ];
     changes.into_iter().find(|(has_changed, _)| *has_changed).map_or("--tls-all", |it| it.1)
 }
@@ -199,15 +199,15 @@ fn changing_option(args: &UpArgs, old: &ClusterDocument, new: &ClusterDocument) 
 /// Stops the cluster. Returns how many nodes were running.
 async fn stop(local: LocalCluster, supervisor: &mut LocalNodes) -> Result<usize, CliError> {
     // Other commands may have added nodes. Stop all nodes of the current configuration.
-    let document = ClusterDocument::load(&local.file).map_err(CliError::usage)?;
-    let local = LocalCluster { document, ..local };
+    let config = ClusterConfig::load(&local.file).map_err(CliError::usage)?;
+    let local = LocalCluster { config, ..local };
     let stopped = supervisor.stop_all(local.nodes()).await;
     // Also record the nodes that were still starting.
     local.record_started();
     stopped
 }
 
-fn create_cluster(args: &UpArgs, file: &Path) -> Result<ClusterDocument, CliError> {
+fn create_cluster(args: &UpArgs, file: &Path) -> Result<ClusterConfig, CliError> {
     let groups = args.groups.unwrap_or(2);
     let replicas = args.replicas.unwrap_or(3);
     let mut id = [0; 4];
@@ -225,24 +225,21 @@ fn create_cluster(args: &UpArgs, file: &Path) -> Result<ClusterDocument, CliErro
     }
     let mut names: Vec<String> = (1..=replicas).map(|nth| format!("m{nth}")).collect();
     names.extend((1..=groups).flat_map(|group| group_node_names(GroupId(group.into()), replicas)));
-    let mut document = ClusterDocument::new(config);
-    add_nodes(&mut document, &args.dir, server::hosts::LOOPBACK, &names, false)?;
-    document.config = document.config.validated("the command line").map_err(CliError::usage)?;
-    check_format(&document.config)?;
-    document
+    add_nodes(&mut config, &args.dir, server::hosts::LOOPBACK, &names, false)?;
+    let config = config.validated("the command line").map_err(CliError::usage)?;
+    check_format(&config)?;
+    config
         .save(file)
         .map_err(|error| CliError::failed(format!("cannot write `{}`: {error}", file.display())))?;
-    Ok(document)
+    Ok(config)
 }
 
 /// Gives each node a port for HTTP, and names the file of the token.
 fn enable_http(local: &mut LocalCluster, port: u16) -> CliResult {
     // Each node gets its own port, so the common one is free.
-    let mut ports = LocalPorts::of(
-        &ClusterConfig { http: Default::default(), ..local.document.config.clone() },
-        &local.document.grpc,
-    );
-    for (node, port) in local.document.config.nodes.values_mut().zip(u32::from(port) + 1..) {
+    let mut ports =
+        LocalPorts::of(&ClusterConfig { http: Default::default(), ..local.config.clone() });
+    for (node, port) in local.config.nodes.values_mut().zip(u32::from(port) + 1..) {
         let port = u16::try_from(port).map_err(|_| {
             CliError::usage("there are too few ports after --http: use a lower number")
         })?;
@@ -251,7 +248,7 @@ fn enable_http(local: &mut LocalCluster, port: u16) -> CliResult {
         }
     }
     let path = local.file.with_file_name("http-token");
-    local.document.config.http.token_file.get_or_insert(path);
+    local.config.http.token_file.get_or_insert(path);
     Ok(())
 }
 
@@ -259,18 +256,17 @@ fn enable_http(local: &mut LocalCluster, port: u16) -> CliResult {
 fn create_token(path: &Path) -> CliResult {
     let mut bytes = [0; 16];
     getrandom::fill(&mut bytes).map_err(CliError::failed)?;
-    let token: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+    let token = format!("{:032x}", u128::from_be_bytes(bytes));
     // Other users must not read it at any time.
     write_file_as(WriteRule::Fresh(0o600), path, token.as_bytes())
         .map_err(|error| CliError::failed(format!("cannot write `{}`: {error}", path.display())))
 }
 
 /// Loads an existing cluster. Fails if the options do not match the cluster.
-fn load_cluster(args: &UpArgs, file: &Path) -> Result<ClusterDocument, CliError> {
-    let document = ClusterDocument::load(file).map_err(CliError::usage)?;
-    let config = &document.config;
+fn load_cluster(args: &UpArgs, file: &Path) -> Result<ClusterConfig, CliError> {
+    let config = ClusterConfig::load(file).map_err(CliError::usage)?;
     // Before the options change the file, and before any node starts with an empty directory.
-    check_format(config)?;
+    check_format(&config)?;
     for role in config.groups().into_iter().map(NodeRole::Group).chain([NodeRole::Controller]) {
         let voters = Vec::from_iter(config.with_role(role).filter(|it| it.replaces.is_none()));
         if 2 * voters.iter().filter(|node| node.is_elsewhere()).count() >= voters.len() {
@@ -312,7 +308,7 @@ fn load_cluster(args: &UpArgs, file: &Path) -> Result<ClusterDocument, CliError>
             )));
         }
     }
-    Ok(document)
+    Ok(config)
 }
 
 /// Reads a secret, to compare it with another one.
@@ -346,7 +342,7 @@ async fn start(
     // groups. All groups join in one change: if this command is interrupted, the next one finds
     // either a new cluster or a complete one.
     let config = client.configuration().await?;
-    let groups = local.document.config.groups();
+    let groups = local.config.groups();
     if config.num == ConfigNum(0) && !groups.is_empty() {
         client.join_all(&groups).await?;
     }
@@ -385,12 +381,12 @@ async fn start_nodes(
     deadline: Instant,
 ) -> Result<Failures, CliError> {
     let mut failures = Failures::new();
-    for node in local.document.config.nodes.values() {
+    for node in local.config.nodes.values() {
         if let Err(error) = local.start(supervisor, node) {
             failures.insert(node.id, error);
         }
     }
-    for node in local.document.config.nodes.values() {
+    for node in local.config.nodes.values() {
         if failures.contains_key(&node.id) {
             continue;
         }
@@ -400,7 +396,7 @@ async fn start_nodes(
     }
     let has_no_majority = |id: &NodeId| {
         // The replacement of a server is not a voter yet.
-        let servers = local.document.config.with_role(local.document.config.nodes[id].role);
+        let servers = local.config.with_role(local.config.nodes[id].role);
         let voters: Vec<&NodeConfig> = servers.filter(|node| node.replaces.is_none()).collect();
         let failed = voters.iter().filter(|voter| failures.contains_key(&voter.id)).count();
         2 * failed >= voters.len()
@@ -429,10 +425,10 @@ fn connection_options(config: &ClusterConfig, file: &Path) -> String {
 }
 
 /// Returns lines that say how the ports of the nodes on this machine are protected.
-fn exposure(ClusterDocument { config, grpc }: &ClusterDocument) -> String {
+fn exposure(config: &ClusterConfig) -> String {
     let here = config.nodes.values().filter(|node| !node.is_elsewhere());
     // A node with unusable ports has reported its failure.
-    let ports = here.filter_map(|node| cluster_exposure(config, grpc, node).ok());
+    let ports = here.filter_map(|node| cluster_exposure(config, node).ok());
     PortExposure::summarize(ports.flatten())
 }
 
@@ -451,11 +447,11 @@ async fn show_status(
     failures: &Failures,
     supervisor: &mut LocalNodes,
 ) -> CliResult {
-    let mut running = local.document.clone();
-    running.config.nodes.retain(|id, _| !failures.contains_key(id));
-    let header = connection_options(&running.config, &local.file)
+    let mut running = local.config.clone();
+    running.nodes.retain(|id, _| !failures.contains_key(id));
+    let header = connection_options(&running, &local.file)
         + &connection_hints(&running)
-        + &exposure(&local.document);
+        + &exposure(&local.config);
     let is_terminal = std::io::stdout().is_terminal();
     let mut before: BTreeMap<String, String> = BTreeMap::new();
     loop {
@@ -494,7 +490,7 @@ fn running_summary(NodeInfo { name, role, .. }: &NodeInfo, status: &Status) -> S
 }
 
 fn down_summary(node: &NodeInfo, local: &LocalCluster, failures: &Failures) -> String {
-    let configured = local.document.config.nodes.get(&node.id).map(|node| node.dir.clone());
+    let configured = local.config.nodes.get(&node.id).map(|node| node.dir.clone());
     // Another command may have added the node. Then the node itself has reported its directory.
     let reported = || (!node.data_dir.is_empty()).then(|| PathBuf::from(&node.data_dir));
     let reason = configured.or_else(reported).map_or(String::new(), |dir| last_error(&dir));

@@ -30,7 +30,7 @@ pub struct KvArgs {
     encoded: bool,
     /// Connect to the cluster through this node. Repeat the option to list fallback nodes
     /// [env: SHARDLAB_ENDPOINT]
-    #[arg(long, alias = "entry", global = true, value_name = "HOST:PORT")]
+    #[arg(long, global = true, value_name = "HOST:PORT")]
     endpoint: Vec<String>,
     /// Use the local cluster stored in this directory [env: SHARDLAB_DIR]
     #[arg(long, global = true, value_name = "DIR", conflicts_with = "endpoint")]

@@ -3,8 +3,7 @@
 use super::ports::LocalPorts;
 use crate::commands::{CliError, CliResult};
 use server::client::{Client, ClientOptions};
-use server::{ClusterConfig, DataDir, NodeConfig, hosts, processes};
-use server::{ClusterDocument, provide_certificate};
+use server::{ClusterConfig, DataDir, NodeConfig, hosts, processes, provide_certificate};
 use shardlab::shardmaster::GroupId;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -16,7 +15,7 @@ pub const CONFIG_FILE: &str = "cluster.toml";
 pub struct LocalCluster {
     /// The path of the configuration file.
     pub file: PathBuf,
-    pub document: ClusterDocument,
+    pub config: ClusterConfig,
 }
 
 impl LocalCluster {
@@ -33,20 +32,20 @@ impl LocalCluster {
                 "another command is changing this cluster: retry when it has finished",
             ));
         }
-        self.document = ClusterDocument::load(&self.file).map_err(CliError::usage)?;
+        self.config = ClusterConfig::load(&self.file).map_err(CliError::usage)?;
         Ok(file)
     }
 
     pub fn save(&self) -> CliResult {
         let failed =
             |error| CliError::failed(format!("cannot write `{}`: {error}", self.file.display()));
-        self.document.save(&self.file).map_err(failed)
+        self.config.save(&self.file).map_err(failed)
     }
 
     /// The host for new nodes. `None` if the cluster is not on this machine alone: a command cannot
     /// know where a node belongs then. The cluster may have nodes that this file lacks.
     pub fn common_host(&self, client: &Client) -> Option<String> {
-        let (known, listed) = (client.nodes(), self.document.config.nodes.values());
+        let (known, listed) = (client.nodes(), self.config.nodes.values());
         let addresses = listed.map(|it| &it.address).chain(known.iter().map(|it| &it.address));
         hosts::common_host(addresses).map(String::from)
     }
@@ -55,25 +54,23 @@ impl LocalCluster {
     pub async fn connect(&self, timeout: Duration) -> Result<Client, CliError> {
         let is_running = |node: &&NodeConfig| matches!(processes::running_pid(node), Ok(Some(_)));
         let (remote, here): (Vec<_>, Vec<_>) =
-            self.document.config.nodes.values().partition(|node| node.is_elsewhere());
+            self.config.nodes.values().partition(|node| node.is_elsewhere());
         let nodes = here.into_iter().filter(is_running).chain(remote);
         let endpoints: Vec<String> = nodes.map(|node| node.address.clone()).collect();
         if endpoints.is_empty() {
-            check_format(&self.document.config)?;
+            check_format(&self.config)?;
             return Err(CliError::unknown(
                 "no node of the cluster is running: start the cluster with `cluster up`",
             ));
         }
         let client = Client::connect(&endpoints, self.client_options(timeout)?).await;
-        client.map_err(|error| {
-            check_format(&self.document.config).err().unwrap_or_else(|| error.into())
-        })
+        client.map_err(|error| check_format(&self.config).err().unwrap_or_else(|| error.into()))
     }
 
     /// Returns the options of a client, with the secret and the certificates of the cluster.
     pub fn client_options(&self, timeout: Duration) -> Result<ClientOptions, CliError> {
-        let secret = self.document.config.secret().map_err(CliError::usage)?;
-        let tls = self.document.config.client_tls().map_err(CliError::usage)?;
+        let secret = self.config.secret().map_err(CliError::usage)?;
+        let tls = self.config.client_tls().map_err(CliError::usage)?;
         Ok(ClientOptions { timeout, secret, tls })
     }
 }
@@ -91,18 +88,18 @@ pub fn group_node_names(group: GroupId, replicas: u32) -> Vec<String> {
 /// Adds nodes on free ports of `host`, with certificates if the cluster uses TLS, and with
 /// the protocols of the other nodes. Set `joins` if the nodes join an existing group.
 pub fn add_nodes(
-    ClusterDocument { config, grpc }: &mut ClusterDocument,
+    config: &mut ClusterConfig,
     dir: &Path,
     host: &str,
     names: &[String],
     joins: bool,
 ) -> CliResult {
-    let mut ports = LocalPorts::of(config, grpc);
+    let mut ports = LocalPorts::of(config);
     for name in names {
         config
             .add_named(name, &ports.any_on(host)?, dir.join(name), joins)
             .map_err(CliError::usage)?;
-        ports.serve_like_the_others(config, grpc, name)?;
+        ports.serve_like_the_others(config, name)?;
         if let Some(node) = config.find(name) {
             provide_certificate(config, name, node.id).map_err(CliError::failed)?;
         }

@@ -283,7 +283,8 @@ mod tests {
 
     #[test]
     fn a_process_that_has_not_locked_its_directory_stops_and_counts_once() {
-        let dir = std::env::temp_dir().join(format!("shardlab-absent-{}", std::process::id()));
+        let temporary = tempfile::tempdir().unwrap();
+        let dir = temporary.path().join("absent");
         let node = |name: &str| LocalNode { name: name.into(), dir: dir.join(name) };
         let mut nodes = LocalNodes::new(Duration::from_secs(60), |name, _| CliError::failed(name));
         let result = block_on(async {

@@ -2,7 +2,7 @@
 
 use super::variable;
 use crate::commands::{CliError, CliResult};
-use server::{ClusterConfig, GrpcConfig, NodeConfig, hosts, processes};
+use server::{ClusterConfig, NodeConfig, hosts, processes};
 use std::collections::BTreeSet;
 use std::net::TcpListener;
 use std::ops::RangeInclusive;
@@ -25,14 +25,14 @@ pub struct LocalPorts {
 }
 
 impl LocalPorts {
-    pub fn of(config: &ClusterConfig, grpc: &GrpcConfig) -> LocalPorts {
+    pub fn of(config: &ClusterConfig) -> LocalPorts {
         let addresses = config.nodes.values().flat_map(|node| {
             let protocols = node.protocols.iter().map(|(_, address)| address);
-            protocols.chain([&node.address]).chain(&node.listen).chain(&node.http)
+            protocols.chain([&node.address]).chain(&node.listen).chain(&node.http).chain(&node.grpc)
         });
         let (redis, memcached) = (&config.redis, &config.memcached);
         let common = [&config.http.listen, &redis.listen, &memcached.listen, &memcached.discovery];
-        let addresses = addresses.chain(grpc.nodes.values()).chain(&grpc.listen);
+        let addresses = addresses.chain(&config.grpc.listen);
         LocalPorts::besides(addresses.chain(common.into_iter().flatten()))
     }
 
@@ -78,14 +78,10 @@ impl LocalPorts {
     }
 
     /// Gives a new node a port for each protocol for which another node has its own port.
-    pub fn serve_like_the_others(
-        &mut self,
-        config: &mut ClusterConfig,
-        grpc: &mut GrpcConfig,
-        name: &str,
-    ) -> CliResult {
-        let fields: [fn(&mut NodeConfig) -> &mut Option<String>; 4] = [
+    pub fn serve_like_the_others(&mut self, config: &mut ClusterConfig, name: &str) -> CliResult {
+        let fields: [fn(&mut NodeConfig) -> &mut Option<String>; 5] = [
             |node| &mut node.http,
+            |node| &mut node.grpc,
             |node| &mut node.protocols.redis,
             |node| &mut node.protocols.memcached,
             |node| &mut node.protocols.discovery,
@@ -96,9 +92,6 @@ impl LocalPorts {
             {
                 *field(new) = Some(self.any()?);
             }
-        }
-        if !grpc.nodes.is_empty() {
-            grpc.nodes.insert(name.into(), self.any()?);
         }
         Ok(())
     }

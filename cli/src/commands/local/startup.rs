@@ -45,8 +45,7 @@ impl LocalCluster {
 
     /// The nodes of this machine.
     pub fn nodes(&self) -> Vec<LocalNode> {
-        self.document
-            .config
+        self.config
             .nodes
             .values()
             .filter(|node| !node.is_elsewhere())
@@ -62,7 +61,7 @@ impl LocalCluster {
             return Ok(());
         }
         self.record_started();
-        check_data_dir(&self.file, self.document.config.cluster, node)?;
+        check_data_dir(&self.file, self.config.cluster, node)?;
         supervisor.start(node.into(), |program| processes::start(program, &self.file, node))?;
         Ok(())
     }
@@ -78,15 +77,14 @@ impl LocalCluster {
     }
 
     fn update_started(&self) -> CliResult {
-        let cluster = self.document.config.cluster;
+        let cluster = self.config.cluster;
         let listed = started_nodes(&self.file, cluster)?;
         let path = self.file.with_file_name(STARTED_FILE);
         let failed = |error: io::Error| {
             CliError::failed(format!("cannot update `{}`: {error}", path.display()))
         };
         let mut new = String::new();
-        for node in self.document.config.nodes.values().filter(|node| !listed.contains(&node.name))
-        {
+        for node in self.config.nodes.values().filter(|node| !listed.contains(&node.name)) {
             if DataDir::belongs_to(&node.dir, cluster) && !node.is_elsewhere() {
                 new += &format!("{cluster} {}\n", node.name);
             }
@@ -133,8 +131,7 @@ impl LocalCluster {
             let Some(Status { accepted_by, .. }) = status_of(node, &options).await? else {
                 return Ok(None);
             };
-            let others =
-                self.document.config.with_role(node.role).filter(|other| other.id != node.id);
+            let others = self.config.with_role(node.role).filter(|other| other.id != node.id);
             let (accepted, rest): (Vec<_>, Vec<_>) =
                 others.partition(|other| accepted_by.contains(&other.id));
             let rest = join_all(rest.into_iter().map(|other| if_running(other, &options))).await;

@@ -70,7 +70,7 @@ pub struct RingRestoreArgs {
 
 /// Refuses an invalid `r` before it contacts a node.
 async fn connect(ring: &LocalRing, r: Option<usize>) -> Result<RingConnection, CliError> {
-    let mut file = ring.document.file.clone();
+    let mut file = ring.file.clone();
     file.r = r.unwrap_or(file.r);
     file.check().map_err(CliError::usage)?;
     Ok(ring.connect(None)?.with_placement().await?)
@@ -128,15 +128,13 @@ pub fn verify(file: &Path) -> CliResult {
 pub async fn save(ring: LocalRing, RingBackupArgs { file, r, .. }: RingBackupArgs) -> CliResult {
     let output = BackupOutput::new(&file)?;
     let connection = with_ring_access(connect(&ring, r).await?, |it| it.for_backup(r));
-    match backup::save(&ring.document.file, &connection, &output.path).await {
+    match backup::save(&ring.file, &connection, &output.path).await {
         Ok(summary) => output.report_saved(&describe(&summary)),
-        Err(RingBackupError::Ring(RingError::Unavailable))
-            if r.is_none() && ring.document.file.sloppy =>
-        {
+        Err(RingBackupError::Ring(RingError::Unavailable)) if r.is_none() && ring.file.sloppy => {
             Err(CliError::failed(format!(
                 "at least W = {} members do not reply, and may hold all copies of a write: start \
                  or upgrade them, or accept with --r that writes can be missed",
-                ring.document.file.w
+                ring.file.w
             )))
         }
         Err(RingBackupError::Ring(error)) => Err(describe_scan_error(error)),
@@ -147,8 +145,8 @@ pub async fn save(ring: LocalRing, RingBackupArgs { file, r, .. }: RingBackupArg
 pub async fn restore(ring: LocalRing, args: RingRestoreArgs) -> CliResult {
     let input = BackupInput::open(&args.file)?;
     let summary = input.check(backup::verify)?;
-    let id = ring.document.file.ring;
-    if summary.lww_prefixes != ring.document.file.lww_prefixes.iter().cloned().collect() {
+    let id = ring.file.ring;
+    if summary.lww_prefixes != ring.file.lww_prefixes.iter().cloned().collect() {
         return Err(CliError::failed(format!(
             "the backup needs a ring with `lww_prefixes = {}` in its `{RING_FILE}`",
             json!(summary.lww_prefixes)

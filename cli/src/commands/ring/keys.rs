@@ -75,7 +75,7 @@ impl RingKeyArgs {
     }
 
     fn quorums(&self, ring: &LocalRing, w: Option<usize>) -> Option<Quorums> {
-        let default = ring.document.file.quorums();
+        let default = ring.file.quorums();
         let sloppy = self.sloppy || (default.sloppy && !self.strict);
         Some(Quorums { r: self.r.unwrap_or(default.r), w: w.unwrap_or(default.w), sloppy })
     }

@@ -10,8 +10,8 @@ use crate::commands::{CliError, CliResult, print};
 use clap::Args;
 use labrpc::NodeId;
 use rustix::fs::{FlockOperation, flock};
-use server::RingDocument;
 use server::hosts;
+use server::ring::RingFile;
 use server::ring::{RING_FILE, RingNodeEntry};
 use shardlab::ring::RANGES;
 use shardlab::ring::operations::{self as procedures, SpreadRequest};
@@ -55,8 +55,8 @@ pub async fn join(ring: LocalRing, args: &JoinArgs) -> CliResult {
 
 fn choose_node(ring: &mut LocalRing, args: &JoinArgs) -> Result<NodeId, CliError> {
     let id = args.node.map_or_else(|| ring.edit(|it| add_node(it, args.zone)), Ok)?;
-    let is_spread = ring.document.file.members().any(|node| !hosts::is_local(&node.address));
-    if let Some(RingNodeEntry { address, .. }) = ring.document.file.find(id)
+    let is_spread = ring.file.members().any(|node| !hosts::is_local(&node.address));
+    if let Some(RingNodeEntry { address, .. }) = ring.file.find(id)
         && is_spread
         && hosts::is_loopback_everywhere(address)
     {
@@ -68,10 +68,7 @@ fn choose_node(ring: &mut LocalRing, args: &JoinArgs) -> Result<NodeId, CliError
     ring.require_member(id).map(|()| id)
 }
 
-fn add_node(
-    RingDocument { file, settings }: &mut RingDocument,
-    zone: Option<u32>,
-) -> Result<NodeId, CliError> {
+fn add_node(file: &mut RingFile, zone: Option<u32>) -> Result<NodeId, CliError> {
     let host = hosts::common_host(file.members().map(|node| &node.address)).ok_or_else(|| {
         CliError::failed(format!(
             "the ring is not on this machine alone: list the new node in each copy of \
@@ -93,7 +90,7 @@ fn add_node(
         initial_virtual_nodes: None,
         has_left: false,
     });
-    settings.sign_node(file, id).map_err(CliError::failed)?;
+    file.sign_node(id).map_err(CliError::failed)?;
     Ok(id)
 }
 
@@ -106,9 +103,9 @@ pub async fn leave(ring: LocalRing, id: NodeId, force: bool) -> CliResult {
 
 pub async fn remove(ring: LocalRing, lost: &[NodeId], accept_loss: bool) -> CliResult {
     // An interrupted command may have changed the file already.
-    let mut unknown = lost.iter().filter(|id| ring.document.file.find(**id).is_none());
+    let mut unknown = lost.iter().filter(|id| ring.file.find(**id).is_none());
     unknown.try_for_each(|id| ring.require_member(*id))?;
-    let n = ring.document.file.n;
+    let n = ring.file.n;
     if let Some(risk) = procedures::remove(&mut LocalSite::new(ring), lost, accept_loss).await? {
         note(&format!("{risk}: these are lost"));
     }
@@ -133,21 +130,21 @@ impl LocalRing {
     /// Changes the file. The lock keeps concurrent commands from undoing each other's changes.
     fn edit<T>(
         &mut self,
-        change: impl FnOnce(&mut RingDocument) -> Result<T, CliError>,
+        change: impl FnOnce(&mut RingFile) -> Result<T, CliError>,
     ) -> Result<T, CliError> {
-        let lock = std::fs::File::open(&self.document.file.dir).map_err(CliError::failed)?;
+        let lock = std::fs::File::open(&self.file.dir).map_err(CliError::failed)?;
         flock(&lock, FlockOperation::LockExclusive).map_err(CliError::failed)?;
-        self.document = RingDocument::load(&self.document.file.dir).map_err(CliError::usage)?;
-        let result = change(&mut self.document)?;
-        save(&self.document).map(|()| result)
+        self.file = RingFile::load(&self.file.dir).map_err(CliError::usage)?;
+        let result = change(&mut self.file)?;
+        save(&self.file).map(|()| result)
     }
 
     pub(super) fn mark_as_left(&mut self, ids: &[NodeId]) -> CliResult {
-        self.edit(|RingDocument { file, .. }| {
+        self.edit(|file| {
             file.nodes.iter_mut().for_each(|node| node.has_left |= ids.contains(&node.id));
             Ok(())
         })?;
-        if self.document.file.members().any(|node| !hosts::is_local(&node.address)) {
+        if self.file.members().any(|node| !hosts::is_local(&node.address)) {
             note(&format!("`{RING_FILE}` has changed: copy it to the other machines"));
         }
         Ok(())

@@ -10,7 +10,7 @@ use super::node::{ScrubPace, print_scrub};
 use super::{CliError, CliResult, block_on, positive_duration, print};
 use clap::{Args, Parser, Subcommand};
 use labrpc::NodeId;
-use server::RingDocument;
+use server::ring::RingFile;
 use server::ring::{RingConnection, report};
 use shardlab::ProcedureError;
 use shardlab::ring::operations::is_drained;
@@ -139,7 +139,7 @@ fn virtual_nodes() -> clap::builder::RangedI64ValueParser<u32> {
 
 /// The ring that a command uses.
 struct LocalRing {
-    document: RingDocument,
+    file: RingFile,
     timeout: Duration,
 }
 
@@ -147,20 +147,20 @@ impl LocalRing {
     /// Connects to all members, or to one.
     fn connect(&self, only: Option<NodeId>) -> Result<RingConnection, CliError> {
         only.into_iter().try_for_each(|node| self.require_member(node))?;
-        Ok(RingConnection::new(&self.document.file, only, self.timeout)?)
+        Ok(RingConnection::new(&self.file, only, self.timeout)?)
     }
 
     fn require_member(&self, id: NodeId) -> CliResult {
-        if self.document.file.members().any(|node| node.id == id) {
+        if self.file.members().any(|node| node.id == id) {
             return Ok(());
         }
-        let names = Vec::from_iter(self.document.file.members().map(|node| node.id.to_string()));
+        let names = Vec::from_iter(self.file.members().map(|node| node.id.to_string()));
         Err(CliError::usage(format!("the ring has no node {id}: use {}", names.join(", "))))
     }
 
     async fn status(&self, via: Option<NodeId>, as_json: bool) -> CliResult {
         let connection = self.connect(via)?;
-        let file = &self.document.file;
+        let file = &self.file;
         let statuses = connection.survey().await;
         let all =
             report::RingReport::new(file, &statuses).ok_or_else(|| connection.unreachable())?;
@@ -196,7 +196,7 @@ pub fn ring(RingArgs { command, dir, timeout }: RingArgs) -> CliResult {
         Scan(_) | Backup(_) | Restore(_) | Scrub { .. } => 30,
         _ => 600,
     }));
-    let load = || RingDocument::load(&dir).map(|document| LocalRing { document, timeout });
+    let load = || RingFile::load(&dir).map(|file| LocalRing { file, timeout });
     let ring = load().map_err(CliError::usage);
     match command {
         Up(args) => block_on(nodes::up(&dir, &args, timeout)),

@@ -12,8 +12,8 @@ use clap::Args;
 use futures::future::{Either, select};
 use labrpc::NodeId;
 use rustix::process::Signal;
-use server::ring::{RING_FILE, RingFile, RingNodeEntry, RingSettings};
-use server::{PortExposure, RingDocument, enable_https, ring_exposure};
+use server::ring::{RING_FILE, RingFile, RingNodeEntry};
+use server::{PortExposure, ring_exposure};
 use server::{hosts, processes};
 use std::path::Path;
 use std::pin::pin;
@@ -95,10 +95,9 @@ impl RingUpArgs {
             w: self.w.unwrap_or(n / 2 + 1),
             sloppy: !self.strict,
             lww_prefixes: vec!["lww/".into()],
-            secret_file: None,
-            token_file: None,
-            bug: None,
             nodes,
+            storage: self.storage.apply(Default::default()),
+            ..RingFile::default()
         };
         file.check().map_err(CliError::usage)?;
         Ok(file)
@@ -125,35 +124,32 @@ impl RingUpArgs {
 pub async fn up(dir: &Path, args: &RingUpArgs, timeout: Duration) -> CliResult {
     let shutdown = shutdown_signal()?;
     let new = (!dir.join(RING_FILE).exists()).then(|| args.new_ring(dir)).transpose()?;
-    let mut settings = RingSettings::load(dir).map_err(CliError::usage)?;
-    let stored = settings.storage;
-    settings.storage = args.storage.apply(stored);
-    settings.check().map_err(CliError::usage)?;
     let _lock = lock_for_up(dir, "ring up")?;
     let wants_tls = args.tls || args.tls_all;
-    if let Some(file) = new {
+    if let Some(mut file) = new {
         if wants_tls {
-            settings.create_certificates(&file).map_err(CliError::failed)?;
+            file.create_certificates().map_err(CliError::failed)?;
         }
-        if args.tls_all {
-            enable_https(&mut settings);
-        }
-        save(&RingDocument { file, settings: settings.clone() })?;
+        file.http.tls = args.tls_all;
+        save(&file)?;
     }
-    let mut ring =
-        LocalRing { document: RingDocument::load(dir).map_err(CliError::usage)?, timeout };
-    if !args.fits(&ring.document.file) || wants_tls && !settings.has_tls() {
+    let mut ring = LocalRing { file: RingFile::load(dir).map_err(CliError::usage)?, timeout };
+    let storage = args.storage.apply(ring.file.storage);
+    if !args.fits(&ring.file) || wants_tls && ring.file.tls.is_none() {
         return Err(CliError::usage(format!(
             "the ring in `{}` has other settings: omit the options, or use another --dir",
             dir.display()
         )));
-    } else if settings.storage != stored {
+    } else if storage != ring.file.storage {
+        ring.file.storage = storage;
+        ring.file.check().map_err(CliError::usage)?;
         ring.require_stopped(args.storage.option())?;
-        ring.document.settings.storage = settings.storage;
-        save(&ring.document)?;
+        save(&ring.file)?;
     }
-    if args.tls_all {
-        encrypt_http(&mut ring)?;
+    if args.tls_all && !ring.file.http.tls {
+        ring.require_stopped("--tls-all")?;
+        ring.file.http.tls = true;
+        save(&ring.file)?;
     }
     let mut supervisor = ring.supervisor();
     let result = match select(pin!(serve(&ring, &mut supervisor)), pin!(shutdown)).await {
@@ -161,27 +157,16 @@ pub async fn up(dir: &Path, args: &RingUpArgs, timeout: Duration) -> CliResult {
         Either::Right(_) => Ok(()),
     };
     // Other commands may have added nodes.
-    let ring = LocalRing { document: RingDocument::load(dir).unwrap_or(ring.document), timeout };
-    let members = ring.document.file.members().map(|node| ring.node(node.id));
+    let ring = LocalRing { file: RingFile::load(dir).unwrap_or(ring.file), timeout };
+    let members = ring.file.members().map(|node| ring.node(node.id));
     let stopped = supervisor.stop_all(members.collect()).await?;
     result?;
     print(describe_stopped(stopped))
 }
 
-fn encrypt_http(ring: &mut LocalRing) -> CliResult {
-    let before = ring.document.settings.clone();
-    enable_https(&mut ring.document.settings);
-    if ring.document.settings == before {
-        return Ok(());
-    }
-    ring.require_stopped("--tls-all")?;
-    save(&ring.document)
-}
-
 /// Starts the members of this machine. A ring runs without some, and `ring replace` needs it to.
 async fn serve(ring: &LocalRing, supervisor: &mut LocalNodes) -> CliResult {
-    let here =
-        Vec::from_iter(ring.document.file.members().filter(|node| hosts::is_local(&node.address)));
+    let here = Vec::from_iter(ring.file.members().filter(|node| hosts::is_local(&node.address)));
     for node in &here {
         ring.spawn(supervisor, node.id)?;
     }
@@ -196,12 +181,11 @@ async fn serve(ring: &LocalRing, supervisor: &mut LocalNodes) -> CliResult {
     failures.iter().for_each(CliError::print);
     print(format!(
         "ring {} is up: use --dir {}\n",
-        ring.document.file.ring,
-        userio::path::quoted(&ring.document.file.dir)
+        ring.file.ring,
+        userio::path::quoted(&ring.file.dir)
     ))?;
-    let RingDocument { file, settings } = &ring.document;
     // A node with unusable ports has reported its failure.
-    let ports = here.iter().filter_map(|node| ring_exposure(file, settings, node).ok());
+    let ports = here.iter().filter_map(|node| ring_exposure(&ring.file, node).ok());
     print(PortExposure::summarize(ports.flatten()))?;
     ring.status(None, false).await?;
     loop {
@@ -210,11 +194,9 @@ async fn serve(ring: &LocalRing, supervisor: &mut LocalNodes) -> CliResult {
     }
 }
 
-pub fn save(document: &RingDocument) -> CliResult {
-    let path = document.file.dir.join(RING_FILE);
-    document
-        .save()
-        .map_err(|why| CliError::failed(format!("cannot write `{}`: {why}", path.display())))
+pub fn save(file: &RingFile) -> CliResult {
+    let path = file.dir.join(RING_FILE);
+    file.save().map_err(|why| CliError::failed(format!("cannot write `{}`: {why}", path.display())))
 }
 
 pub async fn start(ring: &LocalRing, id: NodeId) -> CliResult {
@@ -232,11 +214,11 @@ pub async fn kill(ring: &LocalRing, id: NodeId) -> CliResult {
 
 pub fn run(ring: &LocalRing, id: NodeId, events: Option<&Path>) -> CliResult {
     ring.require_member(id)?;
-    let storage = ring.document.settings.storage;
+    let storage = ring.file.storage;
     foreground::prepare(&storage, LogFormat::Text, Targets::new().with_default(Level::INFO));
     // One task does the work of the node. A second thread would only pass messages to it.
     foreground::run(&mut Builder::new_current_thread(), async |stop| {
-        server::ring::run_with_events(&ring.document.file, id, events, stop).await
+        server::ring::run(&ring.file, id, events, stop).await
     })
 }
 
@@ -248,18 +230,18 @@ impl LocalRing {
     }
 
     fn node(&self, id: NodeId) -> LocalNode {
-        LocalNode { name: id.to_string(), dir: self.document.file.data_dir(id) }
+        LocalNode { name: id.to_string(), dir: self.file.data_dir(id) }
     }
 
     fn require_stopped(&self, option: &str) -> CliResult {
-        let members = self.document.file.members().map(|node| self.node(node.id));
+        let members = self.file.members().map(|node| self.node(node.id));
         require_stopped(members, option, "ring kill NODE")
     }
 
     /// Fails unless a member belongs to this machine. Otherwise it needs `command` on its own one.
     pub fn require_here(&self, id: NodeId, command: &str) -> CliResult {
         self.require_member(id)?;
-        match self.document.file.find(id).filter(|node| !hosts::is_local(&node.address)) {
+        match self.file.find(id).filter(|node| !hosts::is_local(&node.address)) {
             None => Ok(()),
             Some(RingNodeEntry { address, .. }) => Err(CliError::failed(format!(
                 "{id} belongs to another machine ({address}): run `{command} {id}` there"
@@ -278,8 +260,8 @@ impl LocalRing {
     fn spawn(&self, supervisor: &mut LocalNodes, id: NodeId) -> Result<bool, CliError> {
         supervisor.start(self.node(id), |program| {
             let mut command = Command::new(program);
-            command.args(["ring", "run", &id.to_string(), "--dir"]).arg(&self.document.file.dir);
-            processes::start_in(&self.document.file.data_dir(id), command)
+            command.args(["ring", "run", &id.to_string(), "--dir"]).arg(&self.file.dir);
+            processes::start_in(&self.file.data_dir(id), command)
         })
     }
 

@@ -29,7 +29,7 @@ impl LocalSite {
     }
 
     fn data_dir(&self, node: NodeId) -> RingDataDir {
-        RingDataDir(self.ring.document.file.data_dir(node))
+        RingDataDir(self.ring.file.data_dir(node))
     }
 
     fn latest(&self) -> &RingConnection {
@@ -39,7 +39,7 @@ impl LocalSite {
 
 impl RingSite for LocalSite {
     fn connect(&mut self) -> Result<RingAccess, ProcedureError> {
-        let known = self.connected_to.as_ref().unwrap_or(&self.ring.document.file);
+        let known = self.connected_to.as_ref().unwrap_or(&self.ring.file);
         let file = RingFile::load(&known.dir).unwrap_or_else(|_| known.clone());
         if self.connected_to.as_ref() != Some(&file) {
             let connection = RingConnection::new(&file, None, self.ring.timeout);
@@ -54,7 +54,7 @@ impl RingSite for LocalSite {
     }
 
     fn check_file_can_change(&self) -> Result<(), ProcedureError> {
-        let dir = &self.ring.document.file.dir;
+        let dir = &self.ring.file.dir;
         access(dir, Access::WRITE_OK).map_err(|why| {
             let file = dir.join(RING_FILE);
             ProcedureError::Refused(format!("cannot write `{}`: {why}", file.display()))
@@ -66,7 +66,7 @@ impl RingSite for LocalSite {
     }
 
     fn zone_of(&self, node: NodeId) -> u32 {
-        self.ring.document.file.find(node).map_or(0, |entry| entry.zone)
+        self.ring.file.find(node).map_or(0, |entry| entry.zone)
     }
 
     async fn rooms(&self, nodes: Vec<NodeId>) -> NodeRooms {

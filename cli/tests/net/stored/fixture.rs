@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use walkdir::{DirEntry, WalkDir};
 
 /// The release with format 1.
 pub const FIRST: &str = "220e376";
@@ -113,16 +114,12 @@ pub fn stored(dir: &Path) -> String {
 
 /// All files under a directory with their contents, except for what processes leave behind.
 pub fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
-    let mut found = BTreeMap::new();
-    for entry in fs::read_dir(dir).unwrap().map(Result::unwrap) {
-        let name = PathBuf::from(entry.file_name());
-        if entry.path().is_dir() {
-            found.extend(files(&entry.path()).into_iter().map(|(path, it)| (name.join(path), it)));
-        } else if !["pid", "log"].map(PathBuf::from).contains(&name) {
-            found.insert(name, fs::read(entry.path()).unwrap());
-        }
-    }
-    found
+    let entries = WalkDir::new(dir).into_iter().map(Result::unwrap);
+    let is_lasting = |it: &DirEntry| it.file_name() != "pid" && it.file_name() != "log";
+    let files = entries.filter(|it| it.file_type().is_file() && is_lasting(it));
+    files
+        .map(|it| (it.path().strip_prefix(dir).unwrap().into(), fs::read(it.path()).unwrap()))
+        .collect()
 }
 
 /// Waits until no shard of a running cluster moves.

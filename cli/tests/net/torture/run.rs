@@ -15,8 +15,7 @@ use crate::recorder::{Recorder, RecordingClient, find_violation};
 use crate::sandbox::{Sandbox, TIMEOUT, text};
 use server::client::{Client, ClientError};
 use server::{
-    ClusterConfig, Engine, GrpcConfig, NodeConfig, NodeRole, ServiceStatus, Status, StorageConfig,
-    processes,
+    ClusterConfig, Engine, NodeConfig, NodeRole, ServiceStatus, Status, StorageConfig, processes,
 };
 use shardlab::shardmaster::GroupId;
 use sim::history::{Call, History, Outcome};
@@ -130,13 +129,12 @@ async fn faults_and_load(root: &Path, torture: &Torture, recorder: &Recorder) ->
     let links =
         torture.links.then(|| Links::create(&names).expect("the machine supports namespaces"));
     let config = write_config(root, &names, links.as_ref(), torture.on_disk);
-    let (_, grpc) = ClusterConfig::load_with_grpc(&config).unwrap();
     let nodes = Nodes::start(config, torture.bug.clone(), links);
     let all = nodes.config.nodes.values();
     let endpoints = Endpoints {
         native: all.clone().map(|node| node.address.clone()).collect(),
         http: all.clone().flat_map(|node| node.http.clone()).collect(),
-        grpc: grpc.nodes.into_values().collect(),
+        grpc: all.clone().flat_map(|node| node.grpc.clone()).collect(),
         redis: all.clone().flat_map(|node| node.protocols.redis.clone()).collect(),
         memcached: all.flat_map(|node| node.protocols.memcached.clone()).collect(),
     };
@@ -229,10 +227,9 @@ fn write_config(root: &Path, names: &[String], links: Option<&Links>, on_disk: b
         let (cache, buffer) = ("32 KiB".parse().ok(), "256 KiB".parse().ok());
         config.storage = StorageConfig { engine: Some(Engine::Disk), memory: None, cache, buffer };
     }
-    let mut grpc = GrpcConfig::default();
     let ports = processes::free_ports(5 * names.len()).unwrap();
     for (nth, (name, ports)) in names.iter().zip(ports.chunks(5)).enumerate() {
-        let [address, http, redis, memcached, grpc_address] = match links {
+        let [address, http, redis, memcached, grpc] = match links {
             Some(links) => links.sockets(name),
             None => [0, 1, 2, 3, 4].map(|which| format!("127.0.0.1:{}", ports[which])),
         };
@@ -243,10 +240,10 @@ fn write_config(root: &Path, names: &[String], links: Option<&Links>, on_disk: b
         added.http = Some(http);
         added.protocols.redis = Some(redis);
         added.protocols.memcached = Some(memcached);
-        grpc.nodes.insert(name.clone(), grpc_address);
+        added.grpc = Some(grpc);
     }
     let file = dir.join("cluster.toml");
-    config.save_with_grpc(&file, &grpc).unwrap();
+    config.save(&file).unwrap();
     file
 }
 

@@ -14,7 +14,6 @@ mod connection;
 mod cork;
 mod health;
 mod kv;
-#[doc(hidden)]
 pub mod messages;
 #[cfg(test)]
 mod tests;

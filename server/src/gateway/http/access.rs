@@ -249,7 +249,8 @@ mod tests {
 
     #[test]
     fn beyond_loopback_a_node_needs_a_token_or_certificates() {
-        let file = std::env::temp_dir().join(format!("shardlab-token-{}", std::process::id()));
+        let temporary = tempfile::tempdir().unwrap();
+        let file = temporary.path().join("token");
         let new = |listen: &str, token: Option<&str>, tls| {
             std::fs::write(&file, token.unwrap_or_default()).unwrap();
             let token_file = token.map(|_| file.clone());
@@ -284,7 +285,6 @@ mod tests {
         for wrong in ["0123456789abcdef", "Bearer 0123456789abcdeg", "Bearer 0123456789abcdef0"] {
             assert!(!is_admin(wrong), "{wrong}");
         }
-        std::fs::remove_file(&file).unwrap();
     }
 
     #[test]

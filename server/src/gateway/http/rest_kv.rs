@@ -11,6 +11,7 @@ use crate::key_text::encode;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
 use axum::response::IntoResponse;
+use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 use kvapi::{Action, KeyOp};
 use serde::Serialize;
@@ -118,7 +119,7 @@ pub async fn list(State(context): State<Arc<Context>>, uri: Uri) -> HandlerResul
         let text = String::from_utf8(value.into());
         let (value, base64) = match text {
             Ok(text) => (Some(text), None),
-            Err(binary) => (None, Some(to_base64(binary.as_bytes()))),
+            Err(binary) => (None, Some(BASE64_STANDARD.encode(binary.as_bytes()))),
         };
         Item { key: encode(&key), value, base64 }
     });
@@ -148,8 +149,10 @@ pub async fn read_page(
         return Err(Problem::invalid(detail));
     }
     let (items, more): Page = scan(context, interface, prefix, after, limit).await?;
-    let last =
-        items.last().filter(|_| more).map(|(key, _)| incarnation.cursor_prefix() + &to_hex(key));
+    let last = items
+        .last()
+        .filter(|_| more)
+        .map(|(key, _)| incarnation.cursor_prefix() + &hex::encode(key));
     Ok((items, last))
 }
 
@@ -157,52 +160,8 @@ fn bad_limit() -> Problem {
     Problem::invalid(format!("use a `limit` from 1 to {MAX_SCAN}"))
 }
 
+/// A cursor has the last key in hexadecimal, which no client has to encode.
 fn parse_cursor(text: &[u8]) -> Option<(Incarnation, Bytes)> {
     let (incarnation, key) = Incarnation::split_cursor(str::from_utf8(text).ok()?)?;
-    Some((incarnation, from_hex(key.as_bytes())?))
-}
-
-/// A cursor has the last key in hexadecimal, which no client has to encode.
-pub(super) fn to_hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-fn from_hex(text: &[u8]) -> Option<Bytes> {
-    let digit = |digit: u8| char::from(digit).to_digit(16);
-    let (pairs, []) = text.as_chunks::<2>() else { return None };
-    pairs.iter().map(|[high, low]| Some((digit(*high)? * 16 + digit(*low)?) as u8)).collect()
-}
-
-pub fn to_base64(bytes: &[u8]) -> String {
-    const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let mut text = String::with_capacity(bytes.len().div_ceil(3) * 4);
-    for chunk in bytes.chunks(3) {
-        let byte = |at: usize| u32::from(chunk.get(at).copied().unwrap_or_default());
-        let bits = (byte(0) << 16) | (byte(1) << 8) | byte(2);
-        for digit in 0..4 {
-            let is_padding = digit > chunk.len();
-            let index = ((bits >> (18 - 6 * digit)) & 63) as usize;
-            text.push(if is_padding { '=' } else { char::from(DIGITS[index]) });
-        }
-    }
-    text
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn cursors_and_binary_values_are_encoded() {
-        let all: Vec<u8> = (0..=255).collect();
-        assert_eq!(from_hex(to_hex(&all).as_bytes()).unwrap(), all);
-        assert_eq!((from_hex(b"0"), from_hex(b"0g")), (None, None));
-        // The examples of RFC 4648.
-        let examples =
-            [("", ""), ("f", "Zg=="), ("fo", "Zm8="), ("foo", "Zm9v"), ("foob", "Zm9vYg==")];
-        for (text, expected) in examples {
-            assert_eq!(to_base64(text.as_bytes()), expected);
-        }
-        assert_eq!(to_base64(&[0xfb, 0xff]), "+/8=");
-    }
+    Some((incarnation, hex::decode(key).ok()?.into()))
 }

@@ -3,9 +3,9 @@
 
 use super::problem::Problem;
 use super::request::{has_effect, refuse_options};
-use super::rest_kv::{to_base64, to_hex};
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
+use base64::prelude::{BASE64_STANDARD, Engine};
 use sha2::{Digest, Sha256, Sha512};
 
 /// The elements of a header that is a list.
@@ -111,7 +111,10 @@ pub fn check_digests(headers: &HeaderMap, body: &[u8]) -> Result<(), Problem> {
             };
             // Some clients send what `md5sum` prints.
             let expected = expected.trim_matches(':');
-            Some(to_base64(&found) == expected || to_hex(&found).eq_ignore_ascii_case(expected))
+            Some(
+                BASE64_STANDARD.encode(&found) == expected
+                    || hex::encode(&found).eq_ignore_ascii_case(expected),
+            )
         });
         if is_intact == Some(false) {
             let detail = format!("not executed: `{name}` does not match the body");

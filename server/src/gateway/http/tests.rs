@@ -163,11 +163,11 @@ fn only_exact_paths_and_methods_are_served() {
 
 #[test]
 fn beyond_loopback_only_a_few_paths_are_served_without_the_token() {
-    let file = std::env::temp_dir().join(format!("shardlab-open-paths-{}", std::process::id()));
+    let temporary = tempfile::tempdir().unwrap();
+    let file = temporary.path().join("open-paths");
     std::fs::write(&file, "0123456789abcdef").unwrap();
     let config = HttpConfig { token_file: Some(file.clone()), ..HttpConfig::default() };
     let access = Access::new(&config, "0.0.0.0:1".parse().unwrap()).unwrap();
-    std::fs::remove_file(file).unwrap();
     let served = serve_with(ClientLimits::default(), access);
     let open = ["/", "/dashboard/live.js", "/healthz", "/readyz", "/openapi.json"];
     let all = paths().map(|(path, _)| path).into_iter().chain([

@@ -6,7 +6,6 @@
 use super::limits::MAX_WATCHERS;
 use super::problem::{HandlerResult, Problem, json_line};
 use super::request::{optional_key, single};
-use super::rest_kv::to_base64;
 use crate::client::ClientError;
 use crate::client::{InvalidCursor, Watch, WatchCursor, WatchError, WatchEvent};
 use crate::gateway::Context;
@@ -17,6 +16,7 @@ use axum::extract::State;
 use axum::http::{HeaderMap, HeaderName, StatusCode, Uri, header};
 use axum::response::IntoResponse;
 use axum::routing::get;
+use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 use futures::future::ready;
 use futures::stream::{self, StreamExt};
@@ -144,7 +144,7 @@ struct ChangeData<'a> {
 fn change(event: &WatchEvent) -> String {
     let (kind, bytes) = event.kind_and_value();
     let value = bytes.and_then(|bytes| str::from_utf8(bytes).ok());
-    let base64 = bytes.filter(|_| value.is_none()).map(|bytes| to_base64(bytes));
+    let base64 = bytes.filter(|_| value.is_none()).map(|bytes| BASE64_STANDARD.encode(bytes));
     let (key, version) = (encode(&event.change.key), event.change.version);
     event_text(&event.cursor, "change", &ChangeData { kind, key, version, value, base64 })
 }
