@@ -49,7 +49,6 @@
 
 mod bug_macros;
 mod bugs;
-mod compat;
 pub mod engine;
 mod gauge;
 pub use bugs::Bug;

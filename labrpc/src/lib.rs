@@ -58,7 +58,6 @@ compile_error!("labrpc needs a backend: enable its feature `sim`, its feature `n
 
 mod blocking;
 mod boots;
-mod compat;
 mod disk;
 mod disk_op;
 mod env;

@@ -38,7 +38,7 @@ pub(crate) use disk::header::have_same_commit;
 pub use disk::{DiskEngine, DiskOptions, ReadOnly};
 pub use table::{AnyTable, Changes, RowValue, Table};
 pub use types::{Batch, CacheStats, Checkpoint, EngineError, Label, Malformed, TableId};
-pub use view::ReadView;
+pub use view::{Health, ReadView, RowSource, Rows};
 
 use labrpc::{Tuning, lock};
 use memory::MemoryState;
@@ -61,20 +61,17 @@ pub trait Engine: Send + Sync {
 
     /// Like [`Engine::commit`], but returns `None` and changes nothing if the file would have to
     /// grow by more than `room` bytes.
-    #[doc(hidden)]
     fn commit_within(&self, batch: &Batch, _room: u64) -> Result<Option<Checkpoint>, EngineError> {
         self.commit(batch).map(Some)
     }
 
     /// Like [`Engine::commit`], but returns `None` and changes nothing if the disk is full.
-    #[doc(hidden)]
     fn commit_unless_full(&self, batch: &Batch) -> Result<Option<Checkpoint>, EngineError> {
         self.commit(batch).map(Some)
     }
 
     /// Like [`Engine::reclaim_space`], but the file grows by at most `room` bytes. If room is
     /// scarce, less of the file stays unused.
-    #[doc(hidden)]
     fn reclaim_within(&self, _room: u64, _is_scarce: bool) -> Result<bool, EngineError> {
         self.reclaim_space()
     }
@@ -110,12 +107,6 @@ pub trait Engine: Send + Sync {
     /// only its content, which is not enough for a second reader of the file.
     fn pin(&self) -> Box<dyn Send> {
         Box::new(self.checkpoint())
-    }
-
-    /// Whether the file has the format of an earlier release. To convert it, copy its [`stream`]
-    /// into a new engine.
-    fn has_earlier_format(&self) -> bool {
-        false
     }
 }
 

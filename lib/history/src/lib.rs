@@ -35,7 +35,7 @@ pub use recorder::{OperationError, Recorder};
 pub use txn::{ReportedKey, txn_reply_text, txn_text};
 pub use write::text as json_text;
 
-pub use escape::escaped;
+pub use escape::{escaped, escaped_if, is_control};
 pub use rules::{
     ClearedStore, MAX_BATCH_BYTES, MAX_KEY, MAX_TICK, MAX_TTL_MILLIS, MAX_VALUE, add_decimals,
     charged_bytes, cleared_store, keys_of, only_reads, plain_op, shard_of_key, written_bytes,

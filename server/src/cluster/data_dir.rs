@@ -5,7 +5,6 @@
 //! pid      the process id of the node, which locks this file while it runs
 //! log      the output of the node, if it was started in the background
 //! disk/    the files of the Raft server
-//! upgrade/ the new `owner` and `disk`, during `cluster upgrade`
 //! ```
 //!
 //! A node has run before if and only if there is an `owner`. If there is an `owner`, but `disk` is
@@ -13,23 +12,18 @@
 //! acknowledged (thesis 3.8).
 
 use super::config::{ClusterConfig, NodeConfig, NodeRole};
-use crate::files::format::{FORMAT, NODE_FORMAT, UPGRADE_PAGE, describe_newer, format_of};
-use crate::files::{DISK, DataDirError, PID, PidLock, lock_pid};
+use crate::files::format::{NODE_FORMAT, describe_newer, format_of};
+use crate::files::{DISK, DataDirError, PID, PidLock, deserialize_toml, lock_pid};
+use crate::migrate::{self, keys};
 use labrpc::NodeId;
 use labrpc::net::create_dir_durably;
 use serde::{Deserialize, Serialize};
-use shardlab::operations::RolloutStage;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use userio::text::{self, TextLimits};
 
 pub(crate) const IDENTITY: &str = "owner";
-/// What an earlier release leaves behind if it is interrupted while it writes [`IDENTITY`].
-const IDENTITY_DRAFT: &str = "owner.draft";
-pub(crate) const STAGED: &str = "upgrade";
-/// The extension of the files that `cluster upgrade` has replaced.
-pub(crate) const RETIRED: &str = "format-1";
 /// The files that `labrpc::net::Host` can write to `disk` before the node records its identity.
 const FIRST_DISK_FILES: [&str; 5] =
     ["BOOTS", "BOOTS.draft", "PEERS", "PEERS.draft", "PEERS.damaged"];
@@ -41,12 +35,10 @@ pub struct NodeIdentity {
     pub format: u32,
     pub cluster: u64,
     pub node: NodeId,
-    #[serde(alias = "part")]
     pub role: NodeRole,
     pub shards: u32,
     /// The initial members of the node's group, including the node. Empty if the node joined an
     /// existing group.
-    #[serde(alias = "founders", alias = "servers")]
     pub initial_members: Vec<NodeId>,
 }
 
@@ -136,16 +128,8 @@ impl DataDir {
             .map_err(|error| DataDirError::Io { path: self.path.clone(), error })
     }
 
-    /// Call this before the disk engine writes. An earlier release would take its file for damaged.
-    pub(crate) fn raise_format(&self) -> Result<(), DataDirError> {
-        if self.identity.format == NODE_FORMAT {
-            return Ok(());
-        }
-        tracing::info!(
-            target: "shardlab::node", node = %self.identity.node,
-            "converts its state to format {NODE_FORMAT}, which earlier releases cannot open"
-        );
-        record_stage(&self.path, read_stage(&self.path))
+    pub(crate) fn identity(&self) -> &NodeIdentity {
+        &self.identity
     }
 
     /// Checks that a data directory is new, or has the format of this release. Changes nothing.
@@ -153,35 +137,12 @@ impl DataDir {
     /// # Errors
     /// [`DataDirError::WrongIdentity`] for an earlier or newer format, and during an upgrade.
     pub fn check_format(path: &Path) -> Result<(), DataDirError> {
-        let upgrade = || {
-            let cluster = path.parent().filter(|dir| dir.join("cluster.toml").exists());
-            let cluster =
-                cluster.map(|dir| if dir == Path::new("") { Path::new(".") } else { dir });
-            let cluster = cluster.map_or("DIR".into(), Path::to_string_lossy);
-            let cluster = shlex::try_quote(&cluster).unwrap_or("DIR".into());
-            format!("`shardlab cluster upgrade --dir {cluster}` (see {UPGRADE_PAGE})")
-        };
         let difference = match format_in(path) {
-            Some(found) if found > NODE_FORMAT => describe_newer(found, NODE_FORMAT),
-            Some(found) if found < FORMAT => format!(
-                "format {found} of an earlier release; stop all nodes, and convert the cluster \
-                 with {}",
-                upgrade()
-            ),
-            None if path.join(STAGED).exists() => {
-                format!("an earlier format, and its upgrade has not finished; run {}", upgrade())
-            }
-            None if !path.join(DISK).exists()
-                && path.join(DISK).with_extension(RETIRED).exists() =>
-            {
-                format!(
-                    "format 1, and has only the files from before its upgrade; to use them, remove \
-                     `.{RETIRED}` from their names on all nodes (see {UPGRADE_PAGE})"
-                )
-            }
-            _ => return Ok(()),
+            Some(found) if found > NODE_FORMAT => Some(describe_newer(found, NODE_FORMAT)),
+            found => migrate::data_dir::missing_upgrade(path, found),
         };
-        Err(DataDirError::WrongIdentity { path: path.into(), difference })
+        let wrong = |difference| DataDirError::WrongIdentity { path: path.into(), difference };
+        difference.map(wrong).map_or(Ok(()), Err)
     }
 
     /// Returns whether a node has run with this data directory.
@@ -234,7 +195,7 @@ fn check(path: &Path, identity: &NodeIdentity) -> Result<Option<NodeIdentity>, D
 
 /// Returns whether a directory has files other than the leftovers of an interrupted first start.
 fn has_other_files(path: &Path) -> io::Result<bool> {
-    let others = has_others(path, &["log", PID, IDENTITY_DRAFT, DISK])?;
+    let others = has_others(path, &["log", PID, migrate::data_dir::IDENTITY_DRAFT, DISK])?;
     Ok(others || has_others(&path.join(DISK), &FIRST_DISK_FILES)?)
 }
 
@@ -273,7 +234,9 @@ pub(crate) fn read_identity_file(path: &Path) -> Result<Option<NodeIdentity>, Da
         Err(missing) if missing.kind() == ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(unreadable(error.to_string())),
     };
-    toml::from_str(&text).map(Some).map_err(|error| unreadable(error.message().replace('\n', ", ")))
+    deserialize_toml(&text, keys::OF_OWNER)
+        .map(Some)
+        .map_err(|error| unreadable(error.message().replace('\n', ", ")))
 }
 
 /// Writes the file atomically and durably.
@@ -282,38 +245,10 @@ pub(crate) fn write_identity(path: &Path, identity: &NodeIdentity) -> io::Result
     userio::write_file(path.join(IDENTITY), text)
 }
 
-#[derive(Serialize, Deserialize)]
-struct RecordedStage {
-    rollout: RolloutStage,
-}
-
-pub(crate) fn read_stage(path: &Path) -> RolloutStage {
-    let text = text::read(path.join(IDENTITY), TextLimits::SMALL).unwrap_or_default();
-    toml::from_str(&text).map_or(RolloutStage::Mixed, |it: RecordedStage| it.rollout)
-}
-
-/// Records a stage, and raises the format with it.
-pub(crate) fn record_stage(path: &Path, rollout: RolloutStage) -> Result<(), DataDirError> {
-    let found =
-        read_identity(path)?.ok_or_else(|| DataDirError::NoIdentity { path: path.into() })?;
-    let identity = NodeIdentity { format: NODE_FORMAT, ..found };
-    let parts = [toml::to_string(&RecordedStage { rollout }), toml::to_string(&identity)];
-    let text = parts.map(|part| part.expect("both are valid TOML")).concat();
-    userio::write_file(path.join(IDENTITY), text)
-        .map_err(|error| DataDirError::Io { path: path.into(), error })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::files::running_pid;
-
-    fn fresh(name: &str) -> PathBuf {
-        let path =
-            std::env::temp_dir().join(format!("shardlab-data-dir-{}-{name}", std::process::id()));
-        let _ = fs::remove_dir_all(&path);
-        path
-    }
 
     fn identity(cluster: u64, node: u32) -> NodeIdentity {
         let (role, initial_members) = (NodeRole::Controller, vec![NodeId(1), NodeId(2)]);
@@ -339,7 +274,8 @@ mod tests {
 
     #[test]
     fn a_data_directory_accepts_only_the_node_that_created_it() {
-        let path = fresh("identity");
+        let temporary = tempfile::tempdir().unwrap();
+        let path = temporary.path().join("node");
         run(&path, &identity(7, 1)).unwrap();
         run(&path, &identity(7, 1)).unwrap();
         let mut larger = identity(7, 1);
@@ -369,12 +305,12 @@ mod tests {
             matches!(without_identity, Err(DataDirError::NoIdentity { .. })),
             "the directory is not new"
         );
-        fs::remove_dir_all(&path).unwrap();
     }
 
     #[test]
     fn a_node_that_has_run_does_not_start_without_its_disk() {
-        let path = fresh("disk");
+        let temporary = tempfile::tempdir().unwrap();
+        let path = temporary.path().join("node");
         // Simulate two failed starts: one before the host has created its files, and one before the
         // identity is recorded.
         drop(DataDir::lock(&path, &identity(7, 1)).unwrap());
@@ -389,14 +325,14 @@ mod tests {
         assert!(refused().contains("the node has run before"), "{}", refused());
         fs::create_dir(path.join(DISK)).unwrap();
         assert!(refused().contains("the node has run before"), "an empty disk: {}", refused());
-        fs::remove_dir_all(&path).unwrap();
     }
 
     /// Both nodes can find an empty directory, but only one may record its identity.
     #[test]
     fn of_two_nodes_that_start_at_once_only_one_gets_a_new_directory() {
         for round in 0..100 {
-            let path = fresh(&format!("race-{round}"));
+            let temporary = tempfile::tempdir().unwrap();
+            let path = temporary.path().join("node");
             let barrier = std::sync::Barrier::new(2);
             let start = |node| {
                 barrier.wait();
@@ -407,13 +343,13 @@ mod tests {
                 [start(1), other.join().unwrap()]
             });
             assert!(started[0] != started[1], "round {round}: {started:?}");
-            fs::remove_dir_all(&path).unwrap();
         }
     }
 
     #[test]
     fn a_locked_data_directory_shows_the_process_id() {
-        let path = fresh("pid");
+        let temporary = tempfile::tempdir().unwrap();
+        let path = temporary.path().join("node");
         assert_eq!(running_pid(&path).unwrap(), None);
         let data_dir = DataDir::lock(&path, &identity(7, 1)).unwrap();
         let pid = std::process::id();
@@ -423,12 +359,12 @@ mod tests {
         let _inherited = data_dir._lock.0.try_clone().unwrap();
         drop(data_dir);
         assert_eq!(running_pid(&path).unwrap(), None);
-        fs::remove_dir_all(&path).unwrap();
     }
 
     #[test]
     fn reading_the_process_id_never_prevents_a_start() {
-        let path = fresh("readers");
+        let temporary = tempfile::tempdir().unwrap();
+        let path = temporary.path().join("node");
         drop(DataDir::lock(&path, &identity(7, 1)).unwrap());
         let read = path.clone();
         let reader = std::thread::spawn(move || (0..2_000).for_each(|_| _ = running_pid(&read)));
@@ -436,6 +372,5 @@ mod tests {
             drop(DataDir::lock(&path, &identity(7, 1)).unwrap());
         }
         reader.join().unwrap();
-        fs::remove_dir_all(&path).unwrap();
     }
 }

@@ -4,21 +4,23 @@ use super::admin_server::Admin;
 use super::event_recorder::EventRecorder;
 use super::listeners;
 use super::planted_bug::PlantedBug;
-use super::rollout::NodeRollout;
 use super::shell::{self, NodeError, NodeService, NodeShell, ShellConfig};
 use crate::client::{Client, ClientOptions};
 use crate::cluster::admin::{self, AdminReply, AdminRequest};
 use crate::cluster::config::{ClusterConfig, NodeConfig, NodeRole};
 use crate::cluster::data_dir::{DataDir, NodeIdentity};
+use crate::cluster::features::report_old_peers;
 use crate::cluster::group_settings;
-use crate::cluster::grpc_config::GrpcConfig;
 use crate::cluster::load::LoadRecorder;
+use crate::cluster::pings;
 use crate::cluster::registry::{NodeInfo, Registry};
 use crate::files::{ConfigError, DataDirError};
 use crate::gateway::http::{Access, ClientLimits, WriteTurns};
 use crate::gateway::{Context, Gateway, Listeners};
 use crate::metrics::{self, Metrics};
+use crate::migrate;
 use crate::stop::{StopSignal, with_stop};
+use futures::FutureExt;
 use futures::future::BoxFuture;
 use labrpc::net::{Host, HostConfig, Limits};
 use labrpc::{Env, NodeId};
@@ -56,28 +58,12 @@ pub async fn run(
     events: Option<&Path>,
     stop: impl Future<Output = ()>,
 ) -> Result<(), NodeError> {
-    run_with_grpc(cluster, &GrpcConfig::default(), name, bug, events, stop).await
-}
-
-/// Like [`run`], but the node also serves gRPC if `grpc` has an address for it.
-///
-/// # Errors
-/// As for [`run`].
-pub async fn run_with_grpc(
-    cluster: &ClusterConfig,
-    grpc: &GrpcConfig,
-    name: &str,
-    bug: Option<PlantedBug>,
-    events: Option<&Path>,
-    stop: impl Future<Output = ()>,
-) -> Result<(), NodeError> {
-    with_stop(stop, |stop| run_boxed(cluster, grpc, name, bug, events, stop)).await
+    with_stop(stop, |stop| run_boxed(cluster, name, bug, events, stop)).await
 }
 
 #[inline(never)]
 fn run_boxed<'a>(
     cluster: &'a ClusterConfig,
-    grpc: &'a GrpcConfig,
     name: &'a str,
     bug: Option<PlantedBug>,
     events: Option<&'a Path>,
@@ -101,20 +87,18 @@ fn run_boxed<'a>(
         let config = ShellConfig {
             host,
             tuning: PlantedBug::tuning(bug),
-            addresses: listeners::plan(cluster, grpc, node),
+            addresses: listeners::plan(cluster, node),
             data_dir: node.dir.clone(),
             location,
             protections: "`secret_file` (--secret-file) or `[tls]`",
         };
-        let service =
-            ClusterService { cluster, grpc, node, bug, events, stop_requested: Arc::default() };
+        let service = ClusterService { cluster, node, bug, events, stop_requested: Arc::default() };
         shell::run(config, service, stop).await
     })
 }
 
 struct ClusterService<'a> {
     cluster: &'a ClusterConfig,
-    grpc: &'a GrpcConfig,
     node: &'a NodeConfig,
     bug: Option<PlantedBug>,
     events: Option<&'a Path>,
@@ -141,8 +125,8 @@ impl NodeService for ClusterService<'_> {
     }
 
     fn prepare(&self, host: &mut HostConfig) -> Result<PreparedNode, NodeError> {
-        let listeners = listeners::bind(self.cluster, self.grpc, self.node, host.tls.as_ref())?;
-        for port in listeners::cluster_exposure(self.cluster, self.grpc, self.node)? {
+        let listeners = listeners::bind(self.cluster, self.node, host.tls.as_ref())?;
+        for port in listeners::cluster_exposure(self.cluster, self.node)? {
             port.log(self.node.id);
         }
         let certificates = self.cluster.tls_files(&self.node.name);
@@ -165,24 +149,16 @@ impl NodeService for ClusterService<'_> {
     ) -> Result<Self::Server, NodeError> {
         let ClusterService { cluster, node, bug, .. } = *self;
         data_dir.record_identity()?;
-        if node.role != NodeRole::Controller && cluster.storage.budget().is_some() {
-            data_dir.raise_format()?;
-        } else {
+        upgrade_files(&host.env(), &node.dir, data_dir).await?;
+        if node.role == NodeRole::Controller || cluster.storage.budget().is_none() {
             host.preallocate_log();
         }
-        let rollout = NodeRollout::resume(host.clone(), &node.dir);
         let env = host.env();
         let load = LoadRecorder::new();
         let own = NodeInfo { boot: env.boot().0, ..own_info(cluster, node) };
         // The gateways forward requests, so they need not wait for this node's server.
         let start = |bound| {
-            start_gateway(
-                cluster,
-                (&own, host, &rollout),
-                (metrics.clone(), load.clone()),
-                bound,
-                &options,
-            )
+            start_gateway(cluster, (&own, host), (metrics.clone(), load.clone()), bound, &options)
         };
         *gateway = listeners.map(start).transpose()?;
         let registry = Registry::from_config(cluster);
@@ -190,15 +166,8 @@ impl NodeService for ClusterService<'_> {
         let requests = host.admin_requests(admin::KIND);
         let members = data_dir.initial_members();
         let server = boot_service(cluster, node, bug, &env, &registry, members).await?;
-        if server.storage().has_earlier_format() {
-            tracing::warn!(
-                target: "shardlab::node", node = %node.id,
-                "not enough disk space to convert the state, so it keeps its slower format and \
-                 does not shrink: free up space for a second copy, and restart the node"
-            );
-        }
         let booted = (server.node().clone(), recorder.clone());
-        env.spawn(rollout.clone().drive(registry.clone()));
+        env.spawn(watch_releases(host.clone()));
         let admin = Admin {
             host: host.clone(),
             own,
@@ -207,7 +176,6 @@ impl NodeService for ClusterService<'_> {
             metrics,
             load,
             recorder,
-            rollout,
         };
         env.spawn(admin.serve(requests, self.stop_requested.clone()));
         env.spawn(registry.clone().exchange_with_role(host.clone(), node.role));
@@ -238,13 +206,27 @@ impl NodeService for ClusterService<'_> {
     }
 }
 
+async fn upgrade_files(env: &Env, path: &Path, data_dir: &DataDir) -> Result<(), DataDirError> {
+    let path = path.to_owned();
+    let identity = data_dir.identity().clone();
+    let disk = env.blocking_disk();
+    env.run_blocking(move || migrate::data_dir::upgrade(&path, &identity, &disk)).await
+}
+
+async fn watch_releases(host: Arc<Host>) {
+    let env = host.env();
+    let is_serving =
+        |peer| admin::call(&env, peer, &AdminRequest::Ping, env.now() + pings::TIMEOUT);
+    report_old_peers(&host, |peer| is_serving(peer).map(|reply| reply.is_some())).await;
+}
+
 fn limits(cluster: &ClusterConfig, node: &NodeConfig) -> Limits {
     if node.role == NodeRole::Controller { Limits::default() } else { cluster.storage.limits() }
 }
 
 fn start_gateway(
     cluster: &ClusterConfig,
-    (own, host, rollout): (&NodeInfo, &Host, &NodeRollout),
+    (own, host): (&NodeInfo, &Host),
     (metrics, load): (Arc<Metrics>, LoadRecorder),
     (listeners, access, limits): (Listeners, Access, ClientLimits),
     options: &ClientOptions,
@@ -253,8 +235,7 @@ fn start_gateway(
     // With the current boot, so that a peer's outdated address of this node cannot end the link.
     nodes.push(own.clone());
     let client = Client::for_gateways(cluster.cluster, nodes, options)?
-        .with_max_idle_sessions(limits.writes)
-        .with_rollout(rollout.gate.clone());
+        .with_max_idle_sessions(limits.writes);
     client.link_to(host);
     let scans = limits.scan_permits();
     let turns = WriteTurns::new(limits);

@@ -18,8 +18,7 @@ pub(crate) mod event_recorder;
 pub(crate) mod exposure;
 pub(crate) mod listeners;
 pub(crate) mod planted_bug;
-mod rollout;
 pub(crate) mod shell;
 
-pub use cluster_service::{run, run_with_grpc};
+pub use cluster_service::run;
 pub use shell::NodeError;

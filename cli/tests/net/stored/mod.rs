@@ -1,9 +1,10 @@
 //! The clusters, backups and rings in `tests/stored`, which the releases have written.
 
+mod engine;
 pub mod fixture;
 mod interrupted;
+mod missing_nodes;
 mod newer;
 mod releases;
-mod rollout;
 mod upgrade;
 mod versions;
