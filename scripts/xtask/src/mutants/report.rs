@@ -40,16 +40,11 @@ pub fn page(build: &Build, results: &BTreeMap<u32, Tested>, proofs: &Proofs) -> 
         "# Mutants\n\nThis table shows how many small changes to the labs our tests detect. See\n\
          [Test the tests](mutation-testing.md) for the method. `cargo xtask mutants report` \
          generates this\npage, which does not cover code that has been added since.\n\n\
-         - Mutants tested: {} of {}, in {:.1} CPU hours.\n\
-         - Average time to kill a mutant: {:.1} seconds.\n\
-         - Kills that `--update` carried over without repeating them: {}.\n\n\
+         The table covers {} of the {} mutants.\n\n\
          | source | tested | equivalent | killed by the laboratory | killed in total |\n\
          |---|---|---|---|---|\n",
         results.len(),
-        build.mutants.len(),
-        seconds / 3600.0,
-        seconds_of_killed.iter().sum::<f64>() / seconds_of_killed.len().max(1) as f64,
-        kept_kills(build, results)
+        build.mutants.len()
     );
     let rows = SOURCES.iter().map(|source| (*source, std::slice::from_ref(source)));
     for (name, sources) in
@@ -68,6 +63,15 @@ pub fn page(build: &Build, results: &BTreeMap<u32, Tested>, proofs: &Proofs) -> 
         let equivalent = equivalent.len();
         page += &format!("| {name} | {tested} | {equivalent} | {by_laboratory} | {by_all} |\n");
     }
+    page += &format!(
+        "\n## Cost\n\n\
+         - Total time: {:.1} CPU hours.\n\
+         - Average time to kill a mutant: {:.1} seconds.\n\
+         - Kills that `--update` carried over without repeating them: {}.\n",
+        seconds / 3600.0,
+        seconds_of_killed.iter().sum::<f64>() / seconds_of_killed.len().max(1) as f64,
+        kept_kills(build, results)
+    );
     page += "\n## Survivors\n\n";
     page += "| file | function and change | why it survives |\n|---|---|---|\n";
     for mutant in &build.mutants {

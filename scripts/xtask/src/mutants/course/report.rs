@@ -29,7 +29,8 @@ pub(super) fn page(parts: &[PartResults], notes: &MutantNotes) -> Result<String>
     let mut page = format!(
         "# Mutants of the course\n\n`cargo xtask mutants course-report` generates this page.\n\
          See [Test the tests](mutation-testing.md#the-course) for the method and the meaning of each column.\n\
-         The kinds and reasons of the survivors are model-labelled.\n\n{HEADER}"
+         A language model, not a person, classified the survivors and wrote their reasons.\n\n\
+         {HEADER}"
     );
     page.extend(parts.iter().map(|part| row(part, notes)));
     let mut wrong = Vec::new();
