@@ -16,6 +16,6 @@ cargo llvm-cov clean --profraw-only
 cargo llvm-cov run --release --no-report -- hunt --no-save "$@"
 # Only the stores count, without their adapters for the laboratory and their planted bugs.
 report=(cargo llvm-cov report --release --package shardlab)
-report+=(--ignore-filename-regex '/lab(\.rs|/)|/bugs(\.rs|/)|/suites\.rs|/bug_macros\.rs|/compat/')
+report+=(--ignore-filename-regex '/lab(\.rs|/)|/bugs(\.rs|/)|/suites\.rs|/bug_macros\.rs')
 "${report[@]}" --html
 "${report[@]}"

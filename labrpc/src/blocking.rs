@@ -90,7 +90,6 @@ impl BlockingDisk {
     }
 
     /// The bytes by which the files can still grow; `None` if the disk does not tell.
-    #[doc(hidden)]
     pub fn free_bytes(&self) -> Option<u64> {
         self.0.free_bytes()
     }
@@ -99,7 +98,6 @@ impl BlockingDisk {
     ///
     /// # Errors
     /// [`DiskError::NotFound`], [`DiskError::Failed`].
-    #[doc(hidden)]
     pub fn sync(&self, name: &str) -> Result<(), DiskError> {
         self.0.execute(DiskOp::Sync { file: name.into() })
     }

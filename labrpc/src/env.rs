@@ -192,7 +192,6 @@ impl Env {
     /// Spawns a task that stands for the operating system, and so keeps running while the node is
     /// paused. When the boot ends, the task is not dropped, but this `Env` never wakes it again.
     #[cfg(feature = "sim")]
-    #[doc(hidden)]
     #[track_caller]
     pub fn spawn_in_kernel(&self, task: impl Future<Output = ()> + Send + 'static) {
         match &self.backend {
@@ -204,7 +203,6 @@ impl Env {
 
     /// How many nanoseconds faults have moved the node's wall clock without moving [`Env::now`].
     #[cfg(feature = "sim")]
-    #[doc(hidden)]
     pub fn wall_clock_offset(&self) -> i64 {
         match &self.backend {
             Backend::Sim(env) => env.wall_clock_offset(),
@@ -417,7 +415,6 @@ impl Env {
     /// # Panics
     /// On a real node.
     #[cfg(feature = "sim")]
-    #[doc(hidden)]
     pub fn use_disk_of(&self, owner: NodeId) {
         match &self.backend {
             Backend::Sim(env) => env.use_disk_of(owner),

@@ -71,7 +71,6 @@ pub mod net;
 mod pending_call;
 pub mod persister;
 mod rng;
-#[doc(hidden)]
 pub mod settings;
 #[cfg(feature = "sim")]
 pub mod sim;

@@ -25,7 +25,6 @@ impl PendingCall<'_> {
     /// Why the simulated network has dropped the request or the reply, if it has. No protocol may
     /// know this. It serves to imitate a network that reports losses, as that of the Go labs does.
     #[cfg(feature = "sim")]
-    #[doc(hidden)]
     pub fn loss(&self) -> Option<crate::sim::DropReason> {
         match &self.0 {
             Some(CallBackend::Sim(call)) => call.loss(),

@@ -1,7 +1,8 @@
 //! The settings that a plan can change: limits of the labs, and properties of the simulated world.
 //!
-//! The code that obeys a setting reads it through its constant, so a misspelt name does not
-//! compile.
+//! They are declared here because the scenarios that draw a setting and the code that obeys it
+//! cannot import each other, and because a user's own system may obey it too. Both sides use its
+//! constant, so a misspelt name does not compile.
 
 use crate::{Env, Rng, Tuning};
 use std::ops::RangeInclusive;

@@ -24,6 +24,7 @@ use super::placement::position;
 use super::version::Object;
 use crate::pacing::limits::LARGE_MESSAGE;
 use bytes::Bytes;
+use labrpc::settings::RING_COLLECTION_BYTES;
 use labrpc::{NodeId, Time};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -123,12 +124,8 @@ impl RingNode {
             let tombstone = self.store.object(&key);
             bytes += key.len() as u64 + tombstone.size();
             tombstones.push((key, tombstone));
-            if bytes
-                >= self
-                    .tuning
-                    .limit("ring_collection_bytes", BATCH_BYTES)
-                    .min(BATCH_BYTES >> self.collection_halvings)
-            {
+            let most = RING_COLLECTION_BYTES.limit(&self.tuning, BATCH_BYTES);
+            if bytes >= most.min(BATCH_BYTES >> self.collection_halvings) {
                 break;
             }
         }

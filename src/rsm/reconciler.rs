@@ -36,6 +36,5 @@ pub trait Reconciler<M: StateMachine>: Send {
 
     /// Returned commands still wait for room in the log. So the command of a client that has
     /// arrived until now may get an earlier entry.
-    #[doc(hidden)]
     fn on_delay(&mut self) {}
 }

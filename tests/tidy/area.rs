@@ -63,27 +63,6 @@ const INSIDE: Area = Area { places: &[], may_name: &[], world: World::Simulated,
 const AROUND: Area = Area { places: &[], may_name: &[], world: World::Outside, prints: false };
 
 const AREAS: &[Area] = &[
-    // The `compat` module of a package is at its edge, so it may name every layer of the package.
-    Area {
-        places: &["labrpc/src/compat/"],
-        may_name: &["labgob", "labrpc", "labrpc::net", "labrpc::sim", "tokio"],
-        ..AROUND
-    },
-    Area {
-        places: &[
-            "src/compat/commands.rs",
-            "src/compat/incarnation.rs",
-            "src/compat/out_of_space.rs",
-        ],
-        may_name: &["labgob", "labrpc", "shardlab"],
-        world: World::Pure,
-        ..INSIDE
-    },
-    Area {
-        places: &["src/compat/"],
-        may_name: &["labgob", "labrpc", "shardlab", "sim_model"],
-        ..INSIDE
-    },
     // The codec, the only package that may use wincode.
     Area { places: &["labgob/src/"], may_name: &["labgob", "wincode"], ..INSIDE },
     Area { places: &["labgob/"], may_name: &["labgob"], prints: true, ..AROUND },

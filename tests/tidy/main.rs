@@ -6,8 +6,6 @@
 //!
 //! To allow an exception, write `tidy: allow(rule): why` in a comment on the same line or on the
 //! line above.
-//!
-//! The files in `tests/stored/RELEASE` are frozen: only the rule `private-references` applies.
 
 mod allow;
 mod area;
@@ -90,14 +88,4 @@ fn a_violation_is_reported_with_its_line_rule_and_fix() {
     let [finding] = &*findings else { panic!("expected one finding, got {findings:?}") };
     assert_eq!((finding.line, finding.rule), (3, "imports"));
     assert!(finding.message.contains("shardlab::raft::node::Node"), "{}", finding.message);
-}
-
-#[test]
-fn a_frozen_file_is_checked_only_for_private_references() {
-    let rules = |path: &str| -> Vec<&str> {
-        let text = concat!("#[ignore] fn f() { g(\"/wo", "rk\"); }\n");
-        examine(&Source::new(path, text)).iter().map(|finding| finding.rule).collect()
-    };
-    assert_eq!(rules("tests/stored/220e376/foreign/src/lib.rs"), ["private-references"]);
-    assert_eq!(rules("tests/stored/main.rs"), ["headers", "macros", "private-references"]);
 }

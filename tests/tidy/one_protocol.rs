@@ -20,7 +20,7 @@ fn count_uses(tokens: TokenStream, name: &str) -> usize {
 /// The file of each use of a name.
 fn uses<'a>(tree: &'a [Source], name: &str) -> Vec<&'a str> {
     let count = |it: &Source| it.code.as_ref().map_or(0, |it| count_uses(it.tokens.clone(), name));
-    let sources = tree.iter().filter(|source| !source.is_frozen() && source.text.contains(name));
+    let sources = tree.iter().filter(|source| source.text.contains(name));
     sources.flat_map(|source| vec![source.path.as_str(); count(source)]).collect()
 }
 

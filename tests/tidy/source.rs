@@ -15,7 +15,7 @@ pub struct Source {
     /// The path from the root of the repository, with slashes.
     pub path: String,
     pub text: String,
-    /// The parsed code, if this is a Rust file that is not frozen.
+    /// The parsed code, if this is a Rust file that is not generated.
     pub code: Option<Code>,
 }
 
@@ -28,20 +28,13 @@ pub struct Code {
 }
 
 impl Source {
-    /// Whether the file is in `tests/stored/RELEASE`. A release has written these files, so today's
-    /// style does not apply.
-    pub fn is_frozen(&self) -> bool {
-        self.path.strip_prefix("tests/stored/").is_some_and(|rest| rest.contains('/'))
-    }
-
-    /// Parses the text if the path ends with `.rs` and the file is neither frozen nor generated.
+    /// Parses the text if the path ends with `.rs` and the file is not generated.
     ///
     /// # Panics
     /// If such a file is not valid Rust.
     pub fn new(path: &str, text: &str) -> Source {
         let is_generated = text.starts_with("// This file is @generated");
-        let mut source = Source { path: path.into(), text: text.into(), code: None };
-        source.code = (path.ends_with(".rs") && !source.is_frozen() && !is_generated).then(|| {
+        let code = (path.ends_with(".rs") && !is_generated).then(|| {
             let tokens: TokenStream =
                 text.parse().unwrap_or_else(|why| panic!("{path} is not valid Rust: {why}"));
             let syntax = syn::parse2(tokens.clone())
@@ -49,7 +42,7 @@ impl Source {
             let paths = paths(path, tokens.clone());
             Code { tokens, syntax, paths }
         });
-        source
+        Source { path: path.into(), text: text.into(), code }
     }
 }
 

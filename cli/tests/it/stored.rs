@@ -17,7 +17,7 @@ pub fn releases() -> Vec<PathBuf> {
     let list = read(&root.join("releases.txt"));
     let names = list.lines().filter_map(|line| line.split_whitespace().next());
     let releases = Vec::from_iter(names.map(|name| root.join(name)));
-    assert!(releases.len() >= 4, "releases are missing: {releases:?}");
+    assert!(releases.len() >= 5, "releases are missing: {releases:?}");
     let unlisted = entries(&root).into_iter().find(|it| it.is_dir() && !releases.contains(it));
     assert_eq!(unlisted, None, "releases.txt lacks a release");
     releases
@@ -26,7 +26,7 @@ pub fn releases() -> Vec<PathBuf> {
 /// Unpacks the files of a release into a new directory for one test.
 pub fn unpack(release: &Path, test: &str) -> PathBuf {
     let name = release.file_name().unwrap().to_string_lossy();
-    let dir = unused_path(&format!("compat-{test}-{name}"));
+    let dir = unused_path(&format!("stored-{test}-{name}"));
     fs::create_dir(&dir).unwrap();
     let archive = release.join("laboratory/files.tar.gz");
     let tar = Command::new("tar").arg("-xzmf").arg(&archive).current_dir(&dir).status();

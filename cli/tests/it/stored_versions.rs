@@ -9,7 +9,7 @@ use std::path::Path;
 
 /// Writes a file. Returns its path.
 fn file(name: &str, text: &str) -> String {
-    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("compat-{name}"));
+    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("stored-{name}"));
     std::fs::write(&path, text).unwrap();
     path.to_str().unwrap().into()
 }
@@ -238,7 +238,7 @@ fn an_older_run_that_hung_keeps_its_disabled_checks() {
 #[cfg(feature = "zoo")]
 #[test]
 fn a_failure_that_an_earlier_release_saved_is_not_saved_again() {
-    let root = crate::commands::unused_path("compat-failures");
+    let root = crate::commands::unused_path("stored-failures");
     let save_to = root.to_str().unwrap();
     let campaign = ["run", "backup", "--bug", "commit-unclamped", "--save-to", save_to];
     let saved = || Vec::from_iter(root.read_dir().unwrap().map(|entry| entry.unwrap().path()));

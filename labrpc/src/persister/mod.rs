@@ -55,7 +55,6 @@ pub trait Directory {
     fn content(&self, file: &str) -> Option<Cow<'_, [u8]>>;
     /// The same content, for a reader that must own it. A simulated disk makes no copy, unless the
     /// file changes while the reader has it.
-    #[doc(hidden)]
     fn shared_content(&self, file: &str) -> Option<Arc<Vec<u8>>> {
         self.content(file).map(|content| Arc::new(content.into()))
     }

@@ -19,7 +19,6 @@ const MAX_TEXT: usize = 5_119;
 ///
 /// # Errors
 /// `NotANumber` for any other text. `Overflow` for `inf`, and for a sum of 1e4932 or more.
-#[doc(hidden)]
 pub fn decimal_sum(one: &[u8], other: &[u8]) -> Result<String, OpStatus> {
     let mut terms = match (parse(one), parse(other)) {
         (Ok(one), Ok(other)) => [one, other],

@@ -28,13 +28,11 @@ pub trait Backend: Sync {
     ///
     /// # Errors
     /// The reason, in one line.
-    #[doc(hidden)]
     fn check_extended_ops(&self) -> Result<(), String> {
         Err(UNSUPPORTED.into())
     }
 
     /// Whether a simulation plants the bug with this name.
-    #[doc(hidden)]
     fn plants(&self, _bug: &str) -> bool {
         false
     }

@@ -106,8 +106,6 @@ impl RingFile {
         layout.save(&path, &print(RingFile { format: format::to_write(&path), ..self.clone() }))
     }
 
-    }
-
     /// Returns what is wrong with the configuration, in one line.
     pub fn check(&self) -> Result<(), String> {
         let RingFile { n, r, w, .. } = *self;

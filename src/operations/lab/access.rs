@@ -17,7 +17,7 @@ use futures::future::{BoxFuture, join_all};
 use labrpc::{Env, NodeId, lock};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use sim_model::{ClusterCall, ClusterStep};
+use sim_model::ClusterCall;
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -25,7 +25,6 @@ use std::time::Duration;
 enum LabRequest {
     State,
     Step(Vec<NodeId>),
-    Ping,
     Log(Option<EntryId>),
 }
 
@@ -50,7 +49,6 @@ pub(crate) fn serve(env: Env, server: &rsm::Server, group: u32, servers: Vec<Nod
                     labgob::encode(&membership_step(&own, &raft, &voters, &known).await)
                 }
                 Ok(LabRequest::Log(prev)) => labgob::encode(&log_page(&raft, prev).await),
-                Ok(LabRequest::Ping) => labgob::encode(&()),
                 Err(_) => return,
             };
             own.reply(&request, reply.expect("a reply is small"));
@@ -62,6 +60,10 @@ pub(crate) fn serve(env: Env, server: &rsm::Server, group: u32, servers: Vec<Nod
 pub(super) struct LabCluster(pub ClusterCall, pub Mutex<Option<Vec<NodeId>>>);
 
 impl LabCluster {
+    fn nodes(&self) -> Vec<NodeId> {
+        lock(&self.0.files).listed.iter().copied().collect()
+    }
+
     async fn ask<T: DeserializeOwned>(
         &self,
         server: NodeId,

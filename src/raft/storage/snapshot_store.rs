@@ -35,25 +35,21 @@ pub trait SnapshotStore: Send {
     fn release_before(&mut self, _last: EntryId) {}
 
     /// The log has caught up with this snapshot, so its remaining chunks will not be accepted.
-    #[doc(hidden)]
     fn abandon_incoming(&mut self, _last: EntryId) {}
 
     /// Whether the disk has space for this many more bytes of log. The driver then writes them.
     /// The disk may not show the `unwritten` bytes yet, which it has taken before.
-    #[doc(hidden)]
     fn takes_entries(&mut self, _bytes: u64, _unwritten: u64) -> bool {
         true
     }
 
     /// Like [`SnapshotStore::takes_entries`], for entries without which a new leader cannot answer
     /// reads. They may take the space that other entries must leave free.
-    #[doc(hidden)]
     fn takes_opening_entries(&mut self, _bytes: u64, _unwritten: u64) -> bool {
         false
     }
 
     /// Whether the disk has space for a leader's snapshot up to the end of this chunk.
-    #[doc(hidden)]
     fn takes_chunk(&mut self, _offset: u64, _bytes: u64, _is_last: bool) -> bool {
         true
     }

@@ -14,7 +14,7 @@ use crate::ring::{RingConfig, RingNode, RingView};
 use crate::rsm::storage::{Files, Stored, engine_file, run_job};
 use crate::rsm::{EngineConfig, ServiceConfig};
 use labrpc::persister::{Persister, SnapshotId};
-use labrpc::{Env, Event, Index, lock};
+use labrpc::{Env, Event, Index};
 use std::sync::{Arc, Mutex};
 
 /// The name under which a checkpoint stays if the node cannot open it at all.

@@ -21,7 +21,7 @@ type Word = (usize, String);
 
 /// Checks a file.
 pub(super) fn check(source: &Source, report: Report<'_>) {
-    if source.path.ends_with(".md") && !source.is_frozen() {
+    if source.path.ends_with(".md") {
         check_page(source, report);
     }
 }

@@ -224,12 +224,6 @@ fn the_labs_do_not_import_real_nodes() {
 }
 
 #[test]
-fn a_compat_module_imports_its_own_package_and_those_before_it() {
-    let code = "use labgob::decode;\nuse labrpc::wal;\nuse shardlab::raft;\nuse sim::plan;";
-    assert_eq!(caught("imports", "server/src/compat/cluster.rs", code), [4]);
-}
-
-#[test]
 fn a_file_without_an_area_is_reported() {
     assert_eq!(caught("imports", "attic/old.rs", "fn f() {}"), [1]);
 }

@@ -10,7 +10,7 @@ use sim::system::System;
 use sim::timeline::text::Screen;
 use solution::kvsrv::{PutArgs, SingleServer};
 use std::future::{Ready, poll_fn};
-use std::sync::{Arc, Mutex};
+use std::sync::Mutex;
 use std::task::Poll;
 use std::time::Duration;
 

@@ -82,6 +82,15 @@ mod tests {
     }
 
     #[test]
+    fn an_operator_keeps_all_commands_but_the_rollout() {
+        let plan = |procedures: &[&str]| {
+            let commands = procedures.iter().map(|it| json!({"run": {"cluster": it}}));
+            json!({"format": 4, "operators": [{"commands": Vec::from_iter(commands)}]})
+        };
+        assert_eq!(upgraded(&plan(&["rollout", "recover"])), plan(&["recover"]));
+    }
+
+    #[test]
     fn values_of_the_wrong_type_are_left_to_the_parser() {
         for value in [json!(3), json!([3]), json!([{"then": 3, "ops": [3], "repeat": 3, "do": 3}])]
         {

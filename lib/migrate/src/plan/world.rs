@@ -26,7 +26,7 @@ pub(super) fn drop_selection(plan: &mut Value) {
     let operators = plan.get_mut("operators").and_then(Value::as_array_mut);
     for operator in operators.into_iter().flatten() {
         if let Some(Value::Array(commands)) = operator.get_mut("commands") {
-            commands.retain(|command| command["run"] != ROLLOUT);
+            commands.retain(|command| command["run"]["cluster"] != ROLLOUT);
         }
     }
 }

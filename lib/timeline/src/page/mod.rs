@@ -53,7 +53,6 @@ impl<'a> RunPage<'a> {
     }
 
     /// Like [`RunPage::to_html`], with the text of the line at which the run fails.
-    #[doc(hidden)]
     pub fn to_html_with(&self, excerpt: Option<&Excerpt>) -> String {
         let verdict = self
             .run

@@ -6,8 +6,8 @@ use proc_macro2::{TokenStream, TokenTree};
 use std::collections::BTreeSet;
 use syn::{Item, UseTree};
 
-/// Removes the imports of bugs and of old names, and every import whose name is used in `before`,
-/// the original file, but no longer in `text`.
+/// Removes the imports of bugs, and every import whose name is used in `before`, the original
+/// file, but no longer in `text`.
 ///
 /// # Errors
 /// If one of the two does not parse.
@@ -32,7 +32,7 @@ pub fn strip(before: &str, text: &str) -> Result<String> {
 /// The tree without the dropped names; `None` if nothing is left.
 fn render(tree: &UseTree, is_dropped: &impl Fn(&str) -> bool) -> Option<String> {
     match tree {
-        UseTree::Path(path) if path.ident == "bugs" || path.ident == "api" => None,
+        UseTree::Path(path) if path.ident == "bugs" => None,
         UseTree::Path(path) => Some(format!("{}::{}", path.ident, render(&path.tree, is_dropped)?)),
         UseTree::Name(name) => {
             let name = name.ident.to_string();

@@ -106,12 +106,6 @@ fn a_bug_that_is_no_condition_is_an_error() {
 }
 
 #[test]
-fn the_old_names_of_a_module_disappear() {
-    let text = "pub use a::B;\n\n#[doc(hidden)]\npub use crate::compat::api::items::raft::*;\n";
-    assert_eq!(dense(&source(text).unwrap()), dense("pub use a::B;"));
-}
-
-#[test]
 fn each_planted_bug_of_the_labs_can_be_removed() {
     for lab in super::LABS {
         for file in walkdir::WalkDir::new(crate::root().join("src").join(lab)) {

@@ -31,7 +31,6 @@ struct Piece<'h> {
 }
 
 /// Gives numbers to the contents that one key may have.
-#[doc(hidden)]
 pub struct ContentInterner<'h> {
     pieces: Vec<Piece<'h>>,
     by_piece: Table,

@@ -23,7 +23,6 @@ pub type ObservedValue = Option<u32>;
 
 /// A value that an operation writes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[doc(hidden)]
 pub struct WrittenValue<'h> {
     /// `None` if preprocessing found that no observed value contains this one.
     pub bytes: Option<&'h [u8]>,
@@ -41,7 +40,6 @@ impl<'h> WrittenValue<'h> {
 
 /// An operation on one key, with its result. Version 0 means that no version was reported.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[doc(hidden)]
 pub enum KvOp<'h> {
     /// A read of this value, by a get, a scan or a compare-and-set that failed.
     Read {
@@ -111,7 +109,6 @@ pub enum KvOp<'h> {
 
 /// The model of one key, with facts about all its operations that were collected before the search.
 #[derive(Default)]
-#[doc(hidden)]
 pub struct KvModel<'h> {
     /// The numbers of the contents that the key may have.
     pub contents: ContentInterner<'h>,

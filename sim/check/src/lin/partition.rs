@@ -14,7 +14,6 @@ use std::ops::Bound;
 
 /// An operation, as far as it concerns one key.
 #[derive(Clone, Debug)]
-#[doc(hidden)]
 pub struct PartitionOp<'h> {
     /// The operation in the history.
     pub id: OpId,
@@ -28,7 +27,6 @@ pub struct PartitionOp<'h> {
 
 /// What an operation did to a key.
 #[derive(Clone, Copy, Debug)]
-#[doc(hidden)]
 pub enum KeyAccess<'h> {
     /// An operation on this key, and its reply. `None`: the outcome is unknown.
     Call(&'h Call, Option<&'h Reply>),
@@ -44,7 +42,6 @@ pub enum KeyAccess<'h> {
 /// The operations on one key: first those that returned, then those with an unknown outcome. Both
 /// parts are sorted by invocation.
 #[derive(Clone, Debug, Default)]
-#[doc(hidden)]
 pub struct Partition<'h> {
     /// The key.
     pub key: &'h [u8],
@@ -103,7 +100,6 @@ impl<'h> PartitionOp<'h> {
 }
 
 /// A history, partitioned by key.
-#[doc(hidden)]
 pub struct Partitions<'h> {
     pub(super) history: &'h History,
     /// In order of first appearance.

@@ -5,7 +5,6 @@ use super::table::{Table, hash_bytes};
 
 /// An operation on a register, with its result. Values are numbers; 0 means that there is no value.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[doc(hidden)]
 pub enum RegisterOp {
     /// A read of this value.
     Read(u32),
@@ -26,7 +25,6 @@ pub enum RegisterOp {
 
 /// The model of a register.
 #[derive(Clone, Copy, Debug)]
-#[doc(hidden)]
 pub struct RegisterModel {
     /// Whether any compare-and-set has an unknown outcome.
     unknown_cas: bool,

@@ -110,7 +110,6 @@ impl<'h> TxnCheck<'h> {
     }
 
     /// For each value that a committed read shows: its writer, and that reader.
-    #[doc(hidden)]
     pub fn observed_writes(&self) -> impl Iterator<Item = (usize, usize)> {
         let steps = || {
             self.txns

@@ -36,7 +36,6 @@ fn instants(from: usize, to: usize, dependency: &Dependency<'_>) -> (usize, usiz
 
 impl TxnCheck<'_> {
     /// Decides whether the transactions have snapshot isolation. `None` unless they work on lists.
-    #[doc(hidden)]
     pub fn run_snapshots(&self, limits: Limits, watch: &SearchWatch) -> Option<TxnVerdict> {
         let has_lists = self.txns.workload == TxnWorkload::ListAppend;
         has_lists.then(|| self.with_steps(self.check_snapshots(limits, watch)))

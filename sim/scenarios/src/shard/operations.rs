@@ -3,7 +3,7 @@
 
 use crate::kv::load::{Load, Mix};
 use crate::raft::membership::enable_requirements;
-use labrpc::sim::{CrashTiming, DurationRange, Effect, SimDuration};
+use labrpc::sim::{DurationRange, SimDuration};
 use labrpc::{NodeId, Rng, settings};
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::kit::dsl::{idle_client, s};
