@@ -129,7 +129,8 @@ pub(super) fn assert_no_shared_logic(tree: &[Source]) {
     let rules = items_in(tree, RULES, "history");
     assert!(rules.iter().any(|it| it.name == "add_decimals"), "the walk missed the rules");
     assert!(shared.iter().any(|it| it.name == "slot_of"), "the walk missed kvapi");
-    let found = Vec::from_iter(tree.iter().flat_map(|source| uses(source, &shared, &rules))).join("\n");
+    let found =
+        Vec::from_iter(tree.iter().flat_map(|source| uses(source, &shared, &rules))).join("\n");
     assert!(found.is_empty(), "stores use `kvapi`, and checks use `history/src/rules`:\n{found}");
     let adapter = tree.iter().find(|source| source.path == ADAPTER).expect("the adapter exists");
     assert!(adapter.text.contains("shard_of_key("), "{ADAPTER} must use the rule of the checks");

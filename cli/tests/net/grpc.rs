@@ -5,7 +5,7 @@ use crate::grpc_client::{
 };
 use crate::http_client::get;
 use crate::sandbox::{Sandbox, TIMEOUT, args, free_http_ports, has_tool, text, wait_until};
-use server::{ClusterConfig, GrpcConfig};
+use server::ClusterConfig;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -26,14 +26,19 @@ fn start(test: &str, options: &str) -> Sandbox {
     sandbox
 }
 
-fn config(sandbox: &Sandbox) -> (ClusterConfig, GrpcConfig) {
-    ClusterConfig::load_with_grpc(&sandbox.root.join("data/cluster.toml")).unwrap()
+fn config(sandbox: &Sandbox) -> ClusterConfig {
+    ClusterConfig::load(&sandbox.root.join("data/cluster.toml")).unwrap()
+}
+
+fn address(sandbox: &Sandbox, name: &str) -> String {
+    let cluster = config(sandbox);
+    cluster.nodes.values().find(|node| node.name == name).unwrap().grpc.clone().unwrap()
 }
 
 /// Returns all that grpcurl prints.
 fn grpcurl(sandbox: &Sandbox, node: &str, options: &str, method: &str) -> String {
     let mut command = Command::new("grpcurl");
-    command.current_dir(&sandbox.root).args(args(options)).arg(&config(sandbox).1.nodes[node]);
+    command.current_dir(&sandbox.root).args(args(options)).arg(address(sandbox, node));
     let output = command.args(args(method)).output().unwrap();
     text(&output.stdout) + &text(&output.stderr)
 }
@@ -58,7 +63,7 @@ pub fn run_python(sandbox: &Sandbox, module: &str) {
 }
 
 fn client(sandbox: &Sandbox, node: &str) -> GrpcClient {
-    GrpcClient::new(vec![config(sandbox).1.nodes[node].clone()], TIMEOUT)
+    GrpcClient::new(vec![address(sandbox, node)], TIMEOUT)
 }
 
 async fn code(mut client: GrpcClient, method: &str, body: Vec<u8>) -> u8 {
@@ -143,7 +148,7 @@ fn grpcurl_finds_and_calls_the_services_of_every_node() {
 /// A watcher learns that the node serves, and then that it stops.
 fn check_health_watch(mut sandbox: Sandbox) {
     let mut command = Command::new("grpcurl");
-    command.args(["-plaintext", &config(&sandbox).1.nodes["g2-1"], "grpc.health.v1.Health/Watch"]);
+    command.args(["-plaintext", &address(&sandbox, "g2-1"), "grpc.health.v1.Health/Watch"]);
     let watcher = sandbox.spawn_command(command, "health");
     wait_until("the node serves", || sandbox.read("health").find("\"SERVING\""));
     sandbox.run_ok(&args("cluster stop g2-1 --dir data"));
@@ -196,25 +201,25 @@ fn grpc_has_the_access_rules_of_http() {
     }
     let port = free_http_ports();
     let sandbox = start("grpc-access", &format!("--replicas 1 --tls --grpc --http {port}"));
-    let restart = |cluster: &ClusterConfig, grpc: &GrpcConfig| {
+    let restart = |cluster: &ClusterConfig| {
         sandbox.run(&args("cluster kill m1 --dir data"));
-        cluster.save_with_grpc(&sandbox.root.join("data/cluster.toml"), grpc).unwrap();
+        cluster.save(&sandbox.root.join("data/cluster.toml")).unwrap();
         text(&sandbox.run(&args("cluster restart m1 --dir data")).stderr)
     };
-    let (mut cluster, mut grpc) = config(&sandbox);
-    let (mut tokenless, mut public) = (cluster.clone(), grpc.clone());
+    let mut cluster = config(&sandbox);
+    let mut tokenless = cluster.clone();
     tokenless.http.token_file = None;
-    public.nodes.insert("m1".into(), format!("0.0.0.0:{}", port + 10));
-    assert_has(&restart(&tokenless, &public), "other machines could use gRPC");
+    tokenless.nodes.values_mut().next().unwrap().grpc = Some(format!("0.0.0.0:{}", port + 10));
+    assert_has(&restart(&tokenless), "other machines could use gRPC");
 
     // A port on a loopback address must not bypass the token that HTTP demands.
     cluster.nodes.values_mut().next().unwrap().http = Some(format!("0.0.0.0:{}", port + 1));
-    restart(&cluster, &grpc);
+    restart(&cluster);
     assert_has(&grpcurl(&sandbox, "m1", "-plaintext", "list"), "Unauthenticated");
     run_python(&sandbox, "test_token");
 
-    grpc.tls = true;
-    restart(&cluster, &grpc);
+    cluster.grpc.tls = true;
+    restart(&cluster);
     let trust =
         format!("-cacert data/tls/ca.pem -authority node-1.cluster-{}.shardlab", cluster.cluster);
     let identity = format!("{trust} -cert data/tls/client.pem -key data/tls/client.key");
@@ -233,14 +238,15 @@ fn the_configuration_keeps_valid_settings_for_grpc_and_refuses_others() {
     let load = |table: &str, node: &str| {
         let first = "[[node]]\nname = 'm1'\naddress = '127.0.0.1:1'";
         fs::write(&file, format!("cluster = 7\n[grpc]\n{table}\n{first}\n{node}")).unwrap();
-        ClusterConfig::load_with_grpc(&file)
+        ClusterConfig::load(&file)
     };
-    let (mut cluster, grpc) = load("listen = '0.0.0.0:2'", "grpc = '127.0.0.1:3'").unwrap();
+    let mut cluster = load("listen = '0.0.0.0:2'", "grpc = '127.0.0.1:3'").unwrap();
     cluster.add_named("m2", "127.0.0.2:1", dir.path().join("m2"), false).unwrap();
-    let addresses = Vec::from_iter(cluster.nodes.values().flat_map(|node| grpc.advertised(node)));
+    let addresses =
+        Vec::from_iter(cluster.nodes.values().flat_map(|node| cluster.grpc_advertised(node)));
     assert_eq!(addresses, ["127.0.0.1:3", "127.0.0.2:2"]);
     cluster.save(&file).unwrap();
-    assert_eq!(ClusterConfig::load_with_grpc(&file), Ok((cluster, grpc)));
+    assert_eq!(ClusterConfig::load(&file), Ok(cluster));
     for (table, node, expected) in [
         ("listen = '7001'", "", "`listen` of `[grpc]` is `7001`"),
         ("tls = true", "", "`tls` of `[grpc]` needs"),

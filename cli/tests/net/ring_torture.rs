@@ -112,7 +112,7 @@ impl RingNemesis {
             lww_prefixes,
             secret_file,
             token_file,
-            bug: bug.map(|bug| bug.name().into()),
+            bug,
             nodes,
             ..RingFile::default()
         };
