@@ -32,13 +32,9 @@ pub fn write_tree(dir: &Path, files: &FileTree) -> Result<(), String> {
 
 /// Breaks a paragraph into lines of at most 100 columns. Lines after the first get `indent`.
 pub fn wrap(paragraph: &str, indent: &str) -> String {
-    let mut lines = vec![String::new()];
-    for word in paragraph.split_whitespace() {
-        match lines.last_mut() {
-            Some(line) if line.is_empty() => *line += word,
-            Some(line) if line.len() + word.len() < 100 => *line += &format!(" {word}"),
-            _ => lines.push(format!("{indent}{word}")),
-        }
-    }
-    lines.join("\n") + "\n"
+    let options = textwrap::Options::new(100)
+        .subsequent_indent(indent)
+        .break_words(false)
+        .word_splitter(textwrap::WordSplitter::NoHyphenation);
+    textwrap::fill(&Vec::from_iter(paragraph.split_whitespace()).join(" "), options) + "\n"
 }

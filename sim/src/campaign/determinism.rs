@@ -5,8 +5,7 @@ use super::Job;
 use super::diagnosis::{ComparedTrace, Diagnosis, Repetition, diagnose, undiagnosed};
 use super::finding::{Divergence, Finding};
 use super::pool::silence_limit;
-use super::process::Process;
-use super::worker::{Task, TaskWatch, WorkerMessage};
+use super::worker::{Task, TaskWatch, WorkerMessage, start_worker};
 use std::sync::mpsc::channel;
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -136,7 +135,7 @@ fn repeat(
 /// it.
 fn digests_from_fresh_process(tasks: &[Task], timeout: Duration) -> std::io::Result<Vec<String>> {
     let (sender, messages) = channel();
-    let mut process = Process::start(move |message| sender.send(message).is_ok())?;
+    let mut process = start_worker(move |message| sender.send(message).is_ok())?;
     let watch = Some(TaskWatch { limit: timeout, width: 0, expects_crash: false });
     // If the process dies early, the remaining runs have no digests.
     let _ = tasks.iter().try_for_each(|task| process.send(&Task { watch, ..task.clone() }));

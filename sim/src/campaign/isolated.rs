@@ -2,16 +2,16 @@
 
 use super::Job;
 use super::pool::silence_limit;
-use super::process::Process;
-use super::worker::{Task, TaskWatch, WorkerMessage};
+use super::worker::{Task, TaskWatch, WorkerMessage, start_worker};
 use crate::plan::Plan;
 use crate::runner::RunSummary;
 use labrpc::lock;
+use sim_triage::worker_process::WorkerProcess;
 use std::sync::Mutex;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
-type IdleWorker = (Process, Receiver<Option<WorkerMessage>>);
+type IdleWorker = (WorkerProcess, Receiver<Option<WorkerMessage>>);
 
 /// Has as many workers as threads have called it at once.
 #[derive(Default)]
@@ -38,5 +38,5 @@ impl IsolatedRuns {
 
 fn start() -> Option<IdleWorker> {
     let (sender, messages) = channel();
-    Some((Process::start(move |message| sender.send(message).is_ok()).ok()?, messages))
+    Some((start_worker(move |message| sender.send(message).is_ok()).ok()?, messages))
 }

@@ -11,7 +11,6 @@ mod isolated;
 mod known;
 mod merge;
 mod pool;
-mod process;
 mod progress;
 mod result_file;
 mod result_line;

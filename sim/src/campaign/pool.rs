@@ -5,15 +5,15 @@ use super::finding::Finding;
 use super::hang::HangCause;
 use super::interrupt::is_interrupted;
 use super::known::{KnownFailures, SetAside};
-use super::process::Process;
 use super::progress::CampaignProgress;
 use super::result_file::{EarlierRun, ResultFile};
 use super::situations::SituationCounts;
 use super::summary::{CampaignSummary, CutShort};
-use super::worker::{Task, TaskWatch, WorkerMessage};
+use super::worker::{Task, TaskWatch, WorkerMessage, start_worker};
 use super::{Job, Signature, Tested};
 use crate::runner::RunSummary;
 use crate::scenario::Suite;
+use sim_triage::worker_process::WorkerProcess;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
@@ -54,7 +54,7 @@ pub struct Options {
 }
 
 struct Worker {
-    process: Process,
+    process: WorkerProcess,
     /// The tasks that the worker has not finished, with their ids. The first one is in progress.
     tasks: VecDeque<(u64, Job)>,
     /// When the current run began.
@@ -185,7 +185,7 @@ pub fn run_in(
 /// Repeats a run that died in a fresh process, and returns what that says about the crash.
 pub fn describe_crash(job: &Job, limit: Duration, screen: Screen) -> Option<String> {
     let (sender, messages) = channel();
-    let mut process = Process::start(move |message| sender.send(message).is_ok()).ok()?;
+    let mut process = start_worker(move |message| sender.send(message).is_ok()).ok()?;
     let watch = Some(TaskWatch { limit, width: screen.width, expects_crash: true });
     process.send(&Task { id: 0, job: job.clone(), plan: None, trace_file: None, watch }).ok()?;
     process.close();
@@ -229,7 +229,7 @@ impl Pool<'_> {
         let generation = self.generation;
         let sender = self.sender.clone();
         let process =
-            Process::start(move |message| sender.send((slot, generation, message)).is_ok())?;
+            start_worker(move |message| sender.send((slot, generation, message)).is_ok())?;
         Ok(Worker { process, tasks: VecDeque::new(), since: Instant::now(), runs: 0, generation })
     }
 

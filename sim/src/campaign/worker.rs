@@ -1,24 +1,24 @@
 //! The worker process: reads jobs as JSON lines, and writes summaries.
-//!
-//! The code under test may print to the same pipes from other threads. So a worker locks standard
-//! output for only one line at a time, and its messages start with a prefix from the parent.
 
 use super::diagnosis::ComparedTrace;
 use super::hang::{HangCause, HangLimits, WatchedRun};
-use super::interrupt::handle_interrupts;
-use super::{Job, StuckRun};
+use super::interrupt::{handle_interrupts, handles_interrupts};
+use super::{Job, StuckRun, WORKER};
 use crate::plan::Plan;
 use crate::runner::Record;
 use crate::scenario::Suite;
 use serde::{Deserialize, Serialize};
 use sim_runner::run_plan;
+use sim_triage::worker_process::{WorkerProcess, message_prefix, send_to_parent};
 use std::io::{BufRead, Write};
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 use timeline::text::Screen;
 
 /// The argument after the prefix, if the parent handles Ctrl-C. The worker must then survive the
 /// first Ctrl-C too.
-pub(super) const SURVIVES_INTERRUPT: &str = "survives-interrupt";
+const SURVIVES_INTERRUPT: &str = "survives-interrupt";
 
 /// A job for a worker.
 #[derive(Clone, Serialize, Deserialize)]
@@ -32,7 +32,7 @@ pub(super) struct Task {
     pub plan: Option<String>,
     /// Write the trace to this file.
     #[serde(default)]
-    pub trace_file: Option<std::path::PathBuf>,
+    pub trace_file: Option<PathBuf>,
     /// `None`: the parent decides that the run hangs.
     #[serde(default)]
     pub watch: Option<TaskWatch>,
@@ -59,6 +59,25 @@ pub(super) enum WorkerMessage {
     Finished(u64, Box<crate::runner::RunSummary>),
     /// The current run hung or crashed. The worker ends after this message.
     Stuck { cause: HangCause, limit: Duration, text: String },
+}
+
+/// Starts this program as a worker.
+pub(super) fn start_worker(
+    on_message: impl FnMut(Option<WorkerMessage>) -> bool + Send + 'static,
+) -> std::io::Result<WorkerProcess> {
+    let mut command = Command::new(this_program()?);
+    super::guest::hand_over(&mut command)
+        .args([WORKER, message_prefix()])
+        .args(handles_interrupts().then_some(SURVIVES_INTERRUPT))
+        .stderr(Stdio::piped());
+    WorkerProcess::start(&mut command, on_message)
+}
+
+/// The executable of this program. On Linux it is the running one, even if the file has been
+/// rebuilt.
+fn this_program() -> std::io::Result<PathBuf> {
+    let running = PathBuf::from("/proc/self/exe");
+    if running.exists() { Ok(running) } else { std::env::current_exe() }
 }
 
 /// Executes tasks until the parent closes the pipe. Returns false if the prefix is missing, a task
@@ -112,7 +131,9 @@ pub fn run_worker(suites: &[Suite]) -> bool {
                 return false;
             }
         }
-        if send(&prefix, &WorkerMessage::Finished(task.id, Box::new(report.summary()))).is_err() {
+        if send_to_parent(&prefix, &WorkerMessage::Finished(task.id, Box::new(report.summary())))
+            .is_err()
+        {
             return false;
         }
     }
@@ -121,25 +142,19 @@ pub fn run_worker(suites: &[Suite]) -> bool {
 
 fn on_progress(text: String) {
     let prefix = std::env::args().nth(2).expect("a worker has a prefix");
-    _ = send(&prefix, &WorkerMessage::Progress(text));
+    _ = send_to_parent(&prefix, &WorkerMessage::Progress(text));
 }
 
 fn report_stuck(prefix: &str, stuck: &StuckRun, width: usize) {
     let text = stuck.text(Some(Screen { width, ..Screen::PLAIN }));
-    _ = send(prefix, &WorkerMessage::Stuck { cause: stuck.cause, limit: stuck.limit, text });
+    _ = send_to_parent(
+        prefix,
+        &WorkerMessage::Stuck { cause: stuck.cause, limit: stuck.limit, text },
+    );
 }
 
 /// Announces a run. On standard error, the prefix separates the output of different runs.
 fn announce(prefix: &str, id: u64) -> std::io::Result<()> {
     std::io::stderr().write_all(format!("\n{prefix}\n").as_bytes())?;
-    send(prefix, &WorkerMessage::Started(id))
-}
-
-/// Sends a message. It begins with a line break, because the code under test may have printed an
-/// incomplete line.
-fn send(prefix: &str, message: &WorkerMessage) -> std::io::Result<()> {
-    let line = format!("\n{prefix}{}\n", serde_json::to_string(message)?);
-    let mut out = std::io::stdout().lock();
-    out.write_all(line.as_bytes())?;
-    out.flush()
+    send_to_parent(prefix, &WorkerMessage::Started(id))
 }

@@ -13,17 +13,15 @@ use crate::plan::Plan;
 use crate::runner::{Record, RunReport};
 use crate::scenario::Suite;
 use crate::shrink::{self, Size, runner_of_command};
-use std::path::{Path, PathBuf};
+use sim_triage::saved::{FailureDirectory, PAGE_FILE, PLAN_FILE, SHRUNK_FILE};
+use std::io;
+use std::path::Path;
 use std::time::Duration;
-use std::{fs, io};
 use timeline::FaultCounts;
 use timeline::page::RunPage;
 use timeline::text::Screen;
 
 pub const DATA_RACE: &str = "data-race";
-pub const PLAN_FILE: &str = "plan.json";
-/// `shrink` writes `plan.min.json`, and searches longer.
-const SHRUNK_FILE: &str = "shrunk.json";
 /// The file that is written last.
 const STORY_FILE: &str = "story.txt";
 
@@ -31,8 +29,6 @@ const STORY_FILE: &str = "story.txt";
 const MAX_SAVED: usize = 10;
 /// If repetitions do not end a campaign, it names this many runs of each failure.
 const MAX_REPETITIONS: usize = 3;
-/// No failure is added to a directory with this many entries.
-const MAX_ENTRIES: usize = 100;
 const SHRINK_RUNS: u64 = 300;
 const SHRINK_TIME: Duration = Duration::from_secs(5);
 
@@ -153,8 +149,11 @@ impl FailureStore<'_> {
         if let Some(root) = self.root.filter(|_| !is_interrupted() && !found.is_not_written()) {
             match self.save(root, (suite, &plan), run.as_ref()) {
                 Ok(directory) => {
-                    lines.push(layout::command("Page", &how_to_open(&directory.join("run.html"))));
-                    let shrunk = Plan::parse(&read(&directory.join(SHRUNK_FILE))).ok();
+                    lines.push(layout::command(
+                        "Page",
+                        &how_to_open(&directory.path.join(PAGE_FILE)),
+                    ));
+                    let shrunk = Plan::parse(&directory.read(SHRUNK_FILE)).ok();
                     if shrunk.as_ref().is_some_and(|it| has_same_parts(it, &plan)) {
                         lines.push(layout::command("Shrink", &commands.of("shrink")));
                     } else if let Some((shrunk, run)) =
@@ -262,54 +261,36 @@ impl FailureStore<'_> {
         root: &Path,
         (suite, plan): (&Suite, &Plan),
         report: Option<&RunReport>,
-    ) -> io::Result<PathBuf> {
+    ) -> io::Result<FailureDirectory> {
         let Some((report, violation)) = report.and_then(|it| Some((it, it.violation()?))) else {
             return Err(io::Error::other("the failure does not repeat; try --check-determinism"));
         };
-        fs::create_dir_all(root)?;
-        let name =
-            format!("{}-{}-{}", report.scenario, report.seed, violation.check).replace('/', "-");
-        let is_full = fs::read_dir(root)?.count() >= MAX_ENTRIES;
-        for copy in 1..=MAX_ENTRIES {
-            let directory =
-                root.join(if copy == 1 { name.clone() } else { format!("{name}-{copy}") });
-            let read = |file| read(&directory.join(file));
-            let has_plan = Plan::parse(&read(PLAN_FILE)).is_ok_and(|saved| saved == *plan);
-            if has_plan && read(STORY_FILE).ends_with(&digest_line(report)) {
-                return Ok(directory);
-            }
-            // Of two campaigns that create the same directory, only one succeeds.
-            match (!is_full).then(|| fs::create_dir(&directory)) {
-                Some(Ok(())) => {
-                    return self
-                        .fill(&directory, suite, plan, report, violation)
-                        .map(|()| directory);
-                }
-                Some(Err(error)) if error.kind() != io::ErrorKind::AlreadyExists => {
-                    return Err(error);
-                }
-                _ => {}
-            }
+        let name = format!("{}-{}-{}", report.scenario, report.seed, violation.check);
+        let is_same_run =
+            |it: &FailureDirectory| it.read(STORY_FILE).ends_with(&digest_line(report));
+        let directory = FailureDirectory::claim(root, &name, plan, is_same_run)?;
+        if directory.is_new {
+            self.fill(&directory, suite, plan, report, violation)?;
         }
-        Err(io::Error::other(format!("it has {MAX_ENTRIES} entries or more; remove some")))
+        Ok(directory)
     }
 
     fn fill(
         &self,
-        directory: &Path,
+        directory: &FailureDirectory,
         suite: &Suite,
         plan: &Plan,
         report: &RunReport,
         violation: &Violation,
     ) -> io::Result<()> {
-        let write = |file, text: String| userio::write_file(directory.join(file), text);
-        let commands = RunCommands::new(&program(), &directory.display().to_string());
+        let write = |file, text: String| directory.write(file, &text);
+        let commands = RunCommands::new(&program(), &directory.path.display().to_string());
         let timeline = report.timeline();
         write(PLAN_FILE, plan.to_json())?;
         // The page can travel without its directory, so its commands name the seed.
         let by_seed = RunCommands::of_job(&program(), &Job::of(plan)).for_page(&timeline);
         let page = RunPage { commands: by_seed, ..RunPage::of(&timeline) };
-        write("run.html", page.to_html_with(excerpt_of(&timeline).as_ref()))?;
+        write(PAGE_FILE, page.to_html_with(excerpt_of(&timeline).as_ref()))?;
         if crate::runner::missing_history(&suite.system, &report.history).is_none() {
             write("history.jsonl", report.history.to_lines())?;
         }
@@ -332,10 +313,6 @@ impl FailureStore<'_> {
         );
         write(STORY_FILE, super::printable(&story) + &digest_line(report))
     }
-}
-
-fn read(file: &Path) -> String {
-    userio::text::read(file, super::source::PLAN_LIMITS).unwrap_or_default()
 }
 
 /// A slow system may not finish a single smaller run in [`SHRINK_TIME`].

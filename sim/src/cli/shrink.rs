@@ -167,7 +167,7 @@ fn describe_size(plan: &Plan) -> String {
 /// as the original plan, with equal digests.
 fn confirm(suite: &Suite, checks: &[&str], written: &ShrunkFile<'_>) -> Result<u8, Usage> {
     let name = written.out.display();
-    let text = userio::text::read(written.out, super::source::PLAN_LIMITS)
+    let text = userio::text::read(written.out, sim_triage::saved::PLAN_LIMITS)
         .map_err(|error| Usage(format!("cannot read `{name}`: {error}")))?;
     let plan = Plan::from_json_with(&text, checks);
     let plan = plan.map_err(|error| Usage(format!("`{name}`: {error}")))?;

@@ -1,17 +1,16 @@
 //! The run that a command line names: a scenario with a seed, a plan, or a failure's directory.
 
-use super::failures::PLAN_FILE;
 use super::terminal::plain_screen;
 use super::{INCONCLUSIVE, Usage, program, show, suggest};
 use crate::campaign::{RunCommands, StuckRun, record_last_run};
 use crate::plan::Plan;
 use crate::runner::RunReport;
 use crate::scenario::Suite;
+use sim_triage::saved::{PLAN_FILE, PLAN_LIMITS};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use userio::text::{self, TextLimits};
+use userio::text;
 
-pub const PLAN_LIMITS: TextLimits = TextLimits::mib(64, 64);
 /// A short value takes many times its length in memory.
 const MAX_PLAN_VALUES: usize = 2_000_000;
 

@@ -310,20 +310,11 @@ scenario must pass. A hunt of 150 seeds must detect each bug without a scenario.
 
 /// Joins names with commas, for indented text with lines of at most 100 columns.
 fn join_and_wrap(names: &[String]) -> String {
-    let mut text = String::new();
-    let mut column = 0;
-    for name in names {
-        if column + name.len() > 95 {
-            text += ",\n  ";
-            column = 0;
-        } else if column > 0 {
-            text += ", ";
-            column += 2;
-        }
-        text += name;
-        column += name.len();
-    }
-    text
+    let options = textwrap::Options::new(100)
+        .initial_indent("  ")
+        .subsequent_indent("  ")
+        .word_splitter(textwrap::WordSplitter::NoHyphenation);
+    textwrap::fill(&names.join(", "), options).trim_start().into()
 }
 
 /// The row of a bug in the catalogue: everything that is known about the bug without a measurement.

@@ -16,18 +16,12 @@ pub fn wrapped(start: &str, indent: usize, text: &str) -> Vec<String> {
 }
 
 fn wrapped_within(width: usize, start: &str, indent: usize, text: &str) -> Vec<String> {
-    let (mut lines, mut line, mut rest) = (Vec::new(), start.to_owned(), text.trim_end());
-    loop {
-        let room = width.saturating_sub(line.chars().count()).max(1);
-        let Some((limit, next)) = rest.char_indices().nth(room) else {
-            lines.push(line + rest);
-            return lines;
-        };
-        let space = rest[..limit + next.len_utf8()].rfind(' ').filter(|at| *at > 0);
-        let (head, tail) = rest.split_at(space.unwrap_or(limit));
-        lines.push(line + head.trim_end());
-        (line, rest) = (" ".repeat(indent), tail.trim_start());
-    }
+    let indent = " ".repeat(indent);
+    let options = textwrap::Options::new(width)
+        .initial_indent(start)
+        .subsequent_indent(&indent)
+        .word_splitter(textwrap::WordSplitter::NoHyphenation);
+    textwrap::wrap(text.trim_end(), options).into_iter().map(String::from).collect()
 }
 
 /// A text after its label, in the column that all labels of a report share.

@@ -1,7 +1,7 @@
 //! What a campaign and a test both do with a run that fails: stop it if it hangs, shrink its plan,
-//! and report it.
+//! report it and save it.
 //!
-//! This package has no command line and knows no scenario. Only what `sim` exports is stable.
+//! This package has no command line and knows no scenario.
 
 pub mod brief_report;
 pub mod commands;
@@ -13,9 +13,11 @@ pub mod hang;
 mod job;
 pub mod layout;
 pub mod parallel;
+pub mod saved;
 pub mod seeds;
 pub mod shrink;
 pub mod source_text;
+pub mod worker_process;
 
 pub use commands::RunCommands;
 pub use finding::{Divergence, Finding};

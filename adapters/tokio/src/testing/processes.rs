@@ -7,22 +7,34 @@
 
 use super::execute::{Detail, FinishedRun, HANG_AFTER, StoppedRun, execute};
 use super::{PROCESS_VARIABLE, SEEDS_VARIABLE, ServiceTest};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use sim_model::plan::Plan;
 use sim_runner::Record;
+use sim_triage::worker_process::{WorkerProcess, message_prefix, send_to_parent};
 use std::cell::RefCell;
 use std::collections::VecDeque;
-use std::io::{self, BufRead, BufReader, Read, Write};
-use std::os::fd::{AsFd, OwnedFd};
-use std::os::unix::net::UnixStream;
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Read};
+use std::os::fd::AsFd;
 use std::os::unix::process::ExitStatusExt;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus};
+use std::sync::mpsc::{Receiver, channel};
 use std::sync::{LazyLock, Mutex};
 
-/// Set in the second process, whose standard input is a socket to the first.
+/// Set in the second process, to the prefix of its messages.
 const WORKER_VARIABLE: &str = "SHARDLAB_TOKIO_WORKER";
-/// Follows the JSON of an answer, and comes before the exit status of the run's process.
-const END: u8 = 0;
+
+/// What the second process and its copies tell the first.
+#[derive(Serialize, Deserialize)]
+enum WorkerMessage {
+    /// The test has reached its call for the service of this name.
+    Reached(String),
+    Answer(Box<Result<FinishedRun, StoppedRun>>),
+    /// The process of a run has ended with this status.
+    Ended(i32),
+}
 
 /// What a call of `test`, `detect` or `replay` has returned, or the message of its panic.
 type CallResult = Result<String, String>;
@@ -32,13 +44,20 @@ thread_local! {
     static EARLIER_CALLS: RefCell<Vec<CallResult>> = const { RefCell::new(Vec::new()) };
 }
 
-/// In the second process: the socket, and the results of the calls that it has yet to skip.
-static WORKER: LazyLock<Option<(UnixStream, Mutex<VecDeque<CallResult>>)>> = LazyLock::new(|| {
-    std::env::var_os(WORKER_VARIABLE)?;
-    let socket = io::stdin().as_fd().try_clone_to_owned().map(UnixStream::from);
-    let socket = socket.unwrap_or_else(|_| exit(1));
-    let earlier = serde_json::from_str(&read_line(&socket)).unwrap_or_else(|_| exit(1));
-    Some((socket, Mutex::new(earlier)))
+/// The first process, as the second sees it.
+struct Parent {
+    prefix: String,
+    /// Standard input without its buffer, which the copies could not share.
+    tasks: File,
+    /// The results of the calls that the second process has yet to skip.
+    earlier_calls: Mutex<VecDeque<CallResult>>,
+}
+
+static PARENT: LazyLock<Option<Parent>> = LazyLock::new(|| {
+    let prefix = std::env::var(WORKER_VARIABLE).ok()?;
+    let tasks = io::stdin().as_fd().try_clone_to_owned().map_or_else(|_| exit(1), File::from);
+    let earlier_calls = Mutex::new(receive(&tasks));
+    Some(Parent { prefix, tasks, earlier_calls })
 });
 
 /// Makes one call of a test, or takes its place in the second process.
@@ -47,10 +66,10 @@ static WORKER: LazyLock<Option<(UnixStream, Mutex<VecDeque<CallResult>>)>> = Laz
 /// With the error of the call.
 #[track_caller]
 pub(super) fn call_of_test(test: &ServiceTest, call: impl FnOnce() -> CallResult) -> String {
-    let result = match &*WORKER {
-        Some((socket, earlier)) => {
-            let skipped = labrpc::lock(earlier).pop_front();
-            skipped.unwrap_or_else(|| serve(test, socket))
+    let result = match &*PARENT {
+        Some(parent) => {
+            let skipped = labrpc::lock(&parent.earlier_calls).pop_front();
+            skipped.unwrap_or_else(|| serve(test, parent))
         }
         None => call(),
     };
@@ -58,68 +77,58 @@ pub(super) fn call_of_test(test: &ServiceTest, call: impl FnOnce() -> CallResult
     match result {
         Ok(found) => found,
         // The first process has already printed this message.
-        Err(message) if WORKER.is_some() => resume_unwind(Box::new(message)),
+        Err(message) if PARENT.is_some() => resume_unwind(Box::new(message)),
         Err(message) => panic!("{message}"),
     }
 }
 
 /// The second process, as the test sees it.
 pub(super) struct RunProcesses {
-    worker: Child,
-    socket: BufReader<UnixStream>,
+    worker: WorkerProcess,
+    messages: Receiver<Option<WorkerMessage>>,
 }
 
 impl RunProcesses {
     pub(super) fn start(service: &str) -> io::Result<RunProcesses> {
-        let (mut socket, other_end) = UnixStream::pair()?;
-        let worker = own_test()?.stdin(OwnedFd::from(other_end)).spawn()?;
-        let earlier = EARLIER_CALLS.with_borrow(serde_json::to_string)?;
-        // If the process has ended, the next read says so.
-        _ = writeln!(socket, "{earlier}");
-        socket.set_read_timeout(Some(HANG_AFTER))?;
-        let reached = read_line(&socket);
-        socket.set_read_timeout(None)?;
-        let processes = RunProcesses { worker, socket: BufReader::new(socket) };
-        if serde_json::from_str::<String>(&reached).is_ok_and(|it| it == service) {
-            return Ok(processes);
+        let (sender, messages) = channel();
+        let mut worker = WorkerProcess::start(&mut own_test()?, move |it| sender.send(it).is_ok())?;
+        // If the process has ended, the next message says so.
+        _ = EARLIER_CALLS.with_borrow(|calls| worker.send(calls));
+        match messages.recv_timeout(HANG_AFTER) {
+            Ok(Some(WorkerMessage::Reached(name))) if name == service => {
+                Ok(RunProcesses { worker, messages })
+            }
+            _ => {
+                Err(io::Error::other("a second process of this test does not reach the same call"))
+            }
         }
-        Err(io::Error::other("a second process of this test does not reach the same call"))
     }
 
     pub(super) fn run(&mut self, plan: &Plan, detail: Detail) -> Result<FinishedRun, StoppedRun> {
-        let died = |why: String| {
+        self.ask(plan, detail).unwrap_or_else(|why| {
             let Plan { suite, scenario, seed, .. } = plan;
             let run = format!("{suite} {scenario}, seed {seed}");
-            StoppedRun {
-                story: format!("DIED  {run}\n  the run's process died: {why}\n"),
-                page: None,
-            }
-        };
-        let (answer, status) = self.ask(plan, detail).map_err(|why| died(why.to_string()))?;
-        serde_json::from_slice(&answer).map_err(|_| died(status.to_string()))?
+            let story = format!("DIED  {run}\n  the run's process died: {why}\n");
+            Err(StoppedRun { story, page: None })
+        })
     }
 
-    fn ask(&mut self, plan: &Plan, detail: Detail) -> io::Result<(Vec<u8>, ExitStatus)> {
-        // The first byte asks for a process, which reads the rest. The detail is a single byte,
+    fn ask(&mut self, plan: &Plan, detail: Detail) -> io::Result<Result<FinishedRun, StoppedRun>> {
+        // The first line asks for a process, which reads the second. The detail is a single digit,
         // so that it cannot change an address.
-        let request = format!("\n{}\n", serde_json::to_string(&plan.to_json())?);
-        let socket = self.socket.get_mut();
-        socket.write_all(request.as_bytes())?;
-        socket.write_all(&[detail as u8])?;
-        let mut answer = Vec::new();
-        let mut status = [0; 4];
-        self.socket.read_until(END, &mut answer)?;
-        self.socket.read_exact(&mut status)?;
-        answer.pop();
-        Ok((answer, ExitStatus::from_raw(i32::from_le_bytes(status))))
-    }
-}
-
-impl Drop for RunProcesses {
-    fn drop(&mut self) {
-        _ = self.socket.get_ref().shutdown(std::net::Shutdown::Both);
-        _ = self.worker.kill();
-        _ = self.worker.wait();
+        self.worker.send(&0)?;
+        self.worker.send(&(plan.to_json(), detail as u8))?;
+        let mut answer = None;
+        loop {
+            match self.messages.recv().ok().flatten() {
+                Some(WorkerMessage::Answer(run)) => answer = Some(*run),
+                Some(WorkerMessage::Ended(status)) => {
+                    return answer
+                        .ok_or_else(|| io::Error::other(ExitStatus::from_raw(status).to_string()));
+                }
+                _ => return Err(io::Error::other(self.worker.wait().0)),
+            }
+        }
     }
 }
 
@@ -131,8 +140,8 @@ fn own_test() -> io::Result<Command> {
         Some(test) => command.args([test, "--exact", "--include-ignored", "--nocapture"]),
         None => return Err(io::Error::other("the test calls the service from another thread")),
     };
-    command.env(WORKER_VARIABLE, "1").env_remove(SEEDS_VARIABLE).env_remove(PROCESS_VARIABLE);
-    command.stdout(Stdio::null());
+    command.env(WORKER_VARIABLE, message_prefix());
+    command.env_remove(SEEDS_VARIABLE).env_remove(PROCESS_VARIABLE);
     // Some hash tables take their seeds from addresses. Where this call is refused, as it is by
     // Docker, their runs repeat only within one `cargo test`.
     #[cfg(target_os = "linux")]
@@ -146,32 +155,27 @@ fn own_test() -> io::Result<Command> {
     Ok(command)
 }
 
-/// Forks for each run until the first process closes the socket. The loop allocates nothing.
-fn serve(test: &ServiceTest, mut socket: &UnixStream) -> ! {
-    _ = writeln!(socket, "{}", serde_json::Value::from(test.suite.name));
+/// Forks for each run until the first process closes the pipe. The loop allocates nothing.
+fn serve(test: &ServiceTest, parent: &Parent) -> ! {
+    _ = send_to_parent(&parent.prefix, &WorkerMessage::Reached(test.suite.name.into()));
     // The copy has only this thread, so nothing changes its memory between two runs.
     in_copy(|| {
-        while socket.read_exact(&mut [0]).is_ok() {
-            let [a, b, c, d] = in_copy(|| answer(test, socket)).to_le_bytes();
-            _ = socket.write_all(&[END, a, b, c, d]);
+        while (&parent.tasks).read_exact(&mut [0; "0\n".len()]).is_ok() {
+            let status = in_copy(|| answer(test, parent));
+            _ = send_to_parent(&parent.prefix, &WorkerMessage::Ended(status));
         }
     });
     exit(0)
 }
 
-fn answer(test: &ServiceTest, mut socket: &UnixStream) {
-    let mut request = BufReader::new(socket);
-    let mut plan = String::new();
-    let mut detail = [0];
-    let is_complete = request.read_line(&mut plan).and_then(|_| request.read_exact(&mut detail));
-    is_complete.unwrap_or_else(|_| exit(1));
-    let detail = [Detail::Summary, Detail::Trace, Detail::Report][usize::from(detail[0])];
-    let json: String = serde_json::from_str(&plan).expect("the first process has written it");
+fn answer(test: &ServiceTest, parent: &Parent) {
+    let (json, detail): (String, usize) = receive(&parent.tasks);
+    let detail = [Detail::Summary, Detail::Trace, Detail::Report][detail];
     // The shrinker may set a time limit that no file could have.
     let plan = Plan::from_json_unchecked(&json).expect("the first process has written it");
     // A recording moves the later allocations, so all runs have one.
     let run = execute(test, &plan, detail, Record::Everything);
-    _ = socket.write_all(&serde_json::to_vec(&run).expect("a run has only plain data"));
+    _ = send_to_parent(&parent.prefix, &WorkerMessage::Answer(Box::new(run)));
 }
 
 /// Calls the function in a copy of this process, and returns the exit status of the copy.
@@ -189,8 +193,9 @@ fn in_copy(work: impl FnOnce()) -> i32 {
 }
 
 /// The other side sends nothing more until it has an answer, so the buffer takes only this line.
-fn read_line(socket: &UnixStream) -> String {
-    BufReader::new(socket).lines().next().and_then(Result::ok).unwrap_or_default()
+fn receive<Task: DeserializeOwned>(tasks: &File) -> Task {
+    let line = BufReader::new(tasks).lines().next().and_then(Result::ok);
+    line.and_then(|line| serde_json::from_str(&line).ok()).unwrap_or_else(|| exit(1))
 }
 
 /// Ends a process without the exit handlers of the harness.

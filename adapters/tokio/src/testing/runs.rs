@@ -8,9 +8,10 @@ use crate::system::PROCESS_PER_RUN;
 use labrpc::lock;
 use sim_model::plan::Plan;
 use sim_runner::Record;
-use std::path::{Path, PathBuf};
+use sim_triage::saved::{FailureDirectory, PAGE_FILE, PLAN_FILE, SHRUNK_FILE};
+use std::io;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
-use std::{fs, io};
 
 #[derive(Clone)]
 pub(super) struct Runs {
@@ -58,19 +59,22 @@ impl Runs {
         format!("  Repeat:  {command}\n  {files}\n")
     }
 
-    fn write_files(&self, [plan, shrunk]: [&Plan; 2], page: Option<&str>) -> io::Result<PathBuf> {
-        let bug = plan.bug.as_ref().map_or(String::new(), |it| format!("-{it}"));
-        let name = format!("{}-{}-{}{bug}", plan.suite, plan.scenario, plan.seed).replace('/', "-");
-        let directory = std::path::absolute(Path::new("failures").join(name))?;
-        fs::create_dir_all(&directory)?;
-        for (file, plan) in [("plan.json", plan), ("shrunk.json", shrunk)] {
+    fn write_files(&self, plans: [&Plan; 2], page: Option<&str>) -> io::Result<PathBuf> {
+        let [plan, shrunk] = plans.map(|plan| {
             let mut plan = plan.clone();
             if self.have_own_processes() {
                 plan.set(PROCESS_PER_RUN.name, 1);
             }
-            fs::write(directory.join(file), plan.to_json())?;
-        }
-        page.map_or(Ok(()), |page| fs::write(directory.join("run.html"), page))?;
-        Ok(directory)
+            plan
+        });
+        let bug = plan.bug.as_ref().map_or(String::new(), |it| format!("-{it}"));
+        let name = format!("{}-{}-{}{bug}", plan.suite, plan.scenario, plan.seed);
+        let root = std::path::absolute("failures")?;
+        // A test that fails again after an edit replaces its own files.
+        let directory = FailureDirectory::claim(&root, &name, &plan, |_| true)?;
+        directory.write(PLAN_FILE, &plan.to_json())?;
+        directory.write(SHRUNK_FILE, &shrunk.to_json())?;
+        page.map_or(Ok(()), |page| directory.write(PAGE_FILE, page))?;
+        Ok(directory.path)
     }
 }

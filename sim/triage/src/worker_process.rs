@@ -1,10 +1,11 @@
-//! A worker process as its parent sees it: tasks, messages, and its exit.
+//! A worker process, which takes tasks and returns messages as lines of JSON.
+//!
+//! The code under test may print to the same pipes from other threads. So a worker locks standard
+//! output for only one line at a time, and its messages start with a prefix from the parent.
 
-use super::WORKER;
-use super::interrupt::handles_interrupts;
-use super::worker::{SURVIVES_INTERRUPT, Task, WorkerMessage};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use std::io::{BufRead, BufReader, Read, Write};
-use std::path::PathBuf;
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -17,34 +18,30 @@ const KEPT_BYTES: usize = 4096;
 const GRACE: Duration = Duration::from_secs(1);
 
 /// A worker process. It is killed when this value is dropped.
-pub(super) struct Process {
+pub struct WorkerProcess {
     child: Child,
     stdin: Option<ChildStdin>,
-    errors: StderrTail,
+    errors: Option<StderrTail>,
 }
 
-impl Process {
-    /// Starts this program as a worker. Calls `on_message` with each message, and with `None` when
-    /// no message can follow. `on_message` returns whether to continue.
-    pub fn start(
-        on_message: impl FnMut(Option<WorkerMessage>) -> bool + Send + 'static,
-    ) -> std::io::Result<Process> {
-        let mut child = super::guest::hand_over(&mut Command::new(this_program()?))
-            .args([WORKER, message_prefix()])
-            .args(handles_interrupts().then_some(SURVIVES_INTERRUPT))
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()?;
+impl WorkerProcess {
+    /// Starts a worker, to which the command must pass [`message_prefix`]. Calls `on_message` with
+    /// each message, and with `None` when no message can follow. `on_message` returns whether to
+    /// continue. If the command pipes standard error, its end is kept.
+    pub fn start<Message: DeserializeOwned>(
+        command: &mut Command,
+        on_message: impl FnMut(Option<Message>) -> bool + Send + 'static,
+    ) -> std::io::Result<WorkerProcess> {
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
         let stdin = child.stdin.take();
         let stdout = child.stdout.take().expect("it is piped");
-        let stderr = child.stderr.take().expect("it is piped");
+        let errors = child.stderr.take().map(StderrTail::of);
         std::thread::spawn(move || read_messages(stdout, on_message));
-        Ok(Process { child, stdin, errors: StderrTail::of(stderr) })
+        Ok(WorkerProcess { child, stdin, errors })
     }
 
-    /// Sends a task. Does nothing after [`close`](Process::close).
-    pub fn send(&mut self, task: &Task) -> std::io::Result<()> {
+    /// Sends a task. Does nothing after [`close`](WorkerProcess::close).
+    pub fn send(&mut self, task: &impl Serialize) -> std::io::Result<()> {
         let mut line = serde_json::to_vec(task)?;
         line.push(b'\n');
         self.stdin.as_mut().map_or(Ok(()), |stdin| stdin.write_all(&line))
@@ -59,10 +56,10 @@ impl Process {
     pub fn kill(&mut self) -> String {
         let _ = self.child.kill();
         let _ = self.child.wait();
-        self.errors.text()
+        self.errors.as_ref().map(StderrTail::text).unwrap_or_default()
     }
 
-    /// Waits until a worker that closed its output exits, and kills it after [`GRACE`]. Returns the
+    /// Waits until a worker that closed its output exits, and kills it after a second. Returns the
     /// exit status, and what the current run wrote to standard error last.
     pub fn wait(&mut self) -> (String, String) {
         let since = Instant::now();
@@ -80,32 +77,38 @@ impl Process {
     }
 }
 
-impl Drop for Process {
+impl Drop for WorkerProcess {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// The executable of this program. On Linux it is the running one, even if the file has been
-/// rebuilt.
-fn this_program() -> std::io::Result<PathBuf> {
-    let running = PathBuf::from("/proc/self/exe");
-    if running.exists() { Ok(running) } else { std::env::current_exe() }
-}
-
-/// The prefix of worker messages. The code under test writes to the same pipes, so the prefix must
-/// not occur in its output by chance.
-fn message_prefix() -> &'static str {
+/// The prefix of worker messages, which cannot occur in other output by chance. Its length is
+/// constant, so that it does not move a worker's addresses.
+pub fn message_prefix() -> &'static str {
     static PREFIX: OnceLock<String> = OnceLock::new();
     PREFIX.get_or_init(|| {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_nanos());
-        format!("worker-{:x}-{now:x}:", std::process::id())
+        format!("worker-{:08x}-{now:016x}:", std::process::id())
     })
 }
 
+/// Sends a message from a worker to its parent. It begins with a line break, because the code under
+/// test may have printed an incomplete line. Only the first call allocates memory.
+pub fn send_to_parent(prefix: &str, message: &impl Serialize) -> std::io::Result<()> {
+    let mut out = std::io::stdout().lock();
+    write!(out, "\n{prefix}")?;
+    serde_json::to_writer(&mut out, message)?;
+    writeln!(out)?;
+    out.flush()
+}
+
 /// Reads the messages of a worker and skips all other output.
-fn read_messages(stdout: ChildStdout, mut on_message: impl FnMut(Option<WorkerMessage>) -> bool) {
+fn read_messages<Message: DeserializeOwned>(
+    stdout: ChildStdout,
+    mut on_message: impl FnMut(Option<Message>) -> bool,
+) {
     let mut stdout = BufReader::new(stdout);
     let mut line = Vec::new();
     loop {
