@@ -146,6 +146,10 @@ fn an_entity_tag_works_wherever_a_version_is_expected() {
         let prepend = TxnOp::new("k", OpKind::Prepend("-".into()));
         let unreached = Precondition::Version(0xff6f_7006_0000_0000);
         client.transact(prepend.only_if(unreached).into()).await.unwrap();
+        // That form has no room for a condition, which must not be dropped.
+        let overwrite = TxnOp::new("k", OpKind::SetRange { offset: 0, bytes: "-".into() });
+        let refusal = client.transact(overwrite.only_if(unreached).into()).await.unwrap_err();
+        assert!(refusal.to_string().contains("cannot have a condition"), "{refusal}");
     });
     assert_eq!(cluster.curl(1, KEY, &[]), (200, "one+".into()));
 }
