@@ -5,8 +5,6 @@ use futures::future::BoxFuture;
 use kvapi::{Txn, TxnReply};
 use std::collections::{BTreeMap, BTreeSet};
 
-const UNSUPPORTED: &str = "the store does not support it";
-
 /// The result of [`Backend::submit`].
 pub type TxnFuture = BoxFuture<'static, Result<TxnReply, BackendError>>;
 
@@ -22,15 +20,6 @@ pub trait Backend: Sync {
     /// submit a pipeline of commands before it waits for the first result. Transactions of
     /// different shards may take effect in any order.
     fn submit(&self, txn: Txn) -> TxnFuture;
-
-    /// Checks that transactions may contain extended operations. After it has succeeded once,
-    /// it always does.
-    ///
-    /// # Errors
-    /// The reason, in one line.
-    fn check_extended_ops(&self) -> Result<(), String> {
-        Err(UNSUPPORTED.into())
-    }
 
     /// Whether a simulation plants the bug with this name.
     fn plants(&self, _bug: &str) -> bool {

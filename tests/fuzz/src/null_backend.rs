@@ -51,10 +51,6 @@ impl Backend for NullBackend {
         SHARDS
     }
 
-    fn check_extended_ops(&self) -> Result<(), String> {
-        Ok(())
-    }
-
     fn submit(&self, txn: Txn) -> TxnFuture {
         let shard = |key: &Bytes| kvapi::shard_of_slot(kvapi::slot_of(key), SHARDS);
         let first = txn.keys().next().expect("a transaction has a key");

@@ -184,7 +184,7 @@ async fn flush_page(
 ) -> Result<Option<Bytes>, BackendError> {
     let (keys, has_more) = backend.keys(Bytes::new(), flush.after.clone(), FLUSH_PAGE).await?;
     for window in keys.chunks(WINDOW) {
-        let touch = |key| backend.submit(expire_within(key, flush.ttl, backend));
+        let touch = |key| backend.submit(expire_within(key, flush.ttl));
         let results: Vec<_> = window.iter().map(touch).collect();
         let mut outcome = Ok(());
         for result in results {
@@ -200,11 +200,11 @@ async fn flush_page(
     Ok(keys.last().filter(|_| has_more).cloned())
 }
 
-/// Gives a key this time to live. It keeps a shorter one, if the store can compare the two.
-fn expire_within(key: &Bytes, ttl: Ttl, backend: &dyn Backend) -> Txn {
+/// Gives a key this time to live. It keeps a shorter one.
+fn expire_within(key: &Bytes, ttl: Ttl) -> Txn {
     let touch = TxnOp::new(key.clone(), OpKind::Touch(ttl));
     match ttl {
-        Ttl::Millis(millis @ 1..) if backend.check_extended_ops().is_ok() => {
+        Ttl::Millis(millis @ 1..) => {
             let test = TxnOp::require(key.clone(), Requirement::TtlAbove(millis), 1);
             Txn { guards: Vec::new(), ops: vec![test, touch] }
         }

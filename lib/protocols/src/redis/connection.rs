@@ -270,7 +270,7 @@ fn execute(request: &RequestWords, words: &[&[u8]], call: &mut LocalCall<'_, '_>
             return refuse(&error, call);
         }
         call.session.discard_transaction();
-        return refuse(&error.as_reason_of("EXECABORT Txn discarded because of: "), call);
+        return refuse(&error.as_reason_of("EXECABORT Transaction discarded because of: "), call);
     }
     if let Some(queue) = &mut call.session.queue {
         match enqueue(command, request, words, queue, call.backend) {
@@ -374,7 +374,7 @@ fn exec(call: &mut LocalCall<'_, '_>) -> Result<RequestEffect, ErrorLine> {
     let queue = call.session.queue.take().ok_or("ERR EXEC without MULTI")?;
     let watched = std::mem::take(&mut call.session.watched);
     if queue.is_refused {
-        return Err("EXECABORT Txn discarded because of previous errors.".into());
+        return Err("EXECABORT Transaction discarded because of previous errors.".into());
     }
     if watched.is_incomplete && !bug!(call.backend, "failed-watch-ignored") {
         call.out.null_array();

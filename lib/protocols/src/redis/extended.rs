@@ -1,5 +1,4 @@
-//! The commands that need an extended [`OpKind`]. A store may lack these operations, for example
-//! while its cluster is upgraded.
+//! The commands that need an extended [`OpKind`].
 
 use super::multi::check_limits;
 use super::reply::ErrorLine;
@@ -27,9 +26,8 @@ pub fn check_support(
     backend: &dyn Backend,
 ) -> Result<(), ErrorLine> {
     let CommandHandler::Store(translate) = command.handler else { return Ok(()) };
-    let support = check_store(backend);
     // Only the transactions of these commands can exceed a limit that their requests meet.
-    if support.is_ok() && !matches!(command.name, "msetnx" | "setrange") {
+    if !matches!(command.name, "msetnx" | "setrange") {
         return Ok(());
     }
     let Ok(Translation { ops, .. }) = translate(words, backend) else { return Ok(()) };
@@ -39,16 +37,7 @@ pub fn check_support(
     {
         return Err(ErrorLine::too_large("value", MAX_VALUE, "bytes"));
     }
-    if txn.has_extended_ops() {
-        support.and(check_limits(txn.op_count(), txn.size()))
-    } else {
-        Ok(())
-    }
-}
-
-fn check_store(backend: &dyn Backend) -> Result<(), ErrorLine> {
-    let refusal = |why| format!("ERR this command or option is not available: {why}").into();
-    backend.check_extended_ops().map_err(refusal)
+    if txn.has_extended_ops() { check_limits(txn.op_count(), txn.size()) } else { Ok(()) }
 }
 
 /// An operation that takes effect only if its key passes all tests.
@@ -168,7 +157,6 @@ pub fn flush(words: &[&[u8]], call: &LocalCall<'_, '_>) -> Result<Vec<TxnOp>, Er
         [mode] if is_option(mode, "sync") || is_option(mode, "async") => {}
         _ => return Err(SYNTAX_ERROR.into()),
     }
-    check_store(call.backend)?;
     let shards = call.backend.shards();
     let mut keys = key_of_each_shard(shards);
     if call.node.options.redirects {

@@ -22,7 +22,6 @@ pub struct MemoryBackend {
     /// The passwords for reading and for writing.
     passwords: Option<(&'static str, &'static str)>,
     owners: Vec<Option<ShardOwner>>,
-    pub is_upgrading: bool,
 }
 
 struct MemoryShards {
@@ -41,12 +40,7 @@ impl MemoryBackend {
             failures: VecDeque::new(),
             submitted: Vec::new(),
         };
-        MemoryBackend {
-            state: Mutex::new(state),
-            passwords: None,
-            owners: vec![None; shards],
-            is_upgrading: false,
-        }
+        MemoryBackend { state: Mutex::new(state), passwords: None, owners: vec![None; shards] }
     }
 
     /// Stops the wall clock at this time.
@@ -103,10 +97,6 @@ impl MemoryBackend {
 impl Backend for MemoryBackend {
     fn shards(&self) -> u32 {
         self.state().stores.len() as u32
-    }
-
-    fn check_extended_ops(&self) -> Result<(), String> {
-        if self.is_upgrading { Err("g1-2 is not upgraded".into()) } else { Ok(()) }
     }
 
     /// Panics if a protocol submits a transaction that the contract forbids, or that is too large.

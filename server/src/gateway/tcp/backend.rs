@@ -97,10 +97,6 @@ impl Backend for NodeBackend {
         })
     }
 
-    fn check_extended_ops(&self) -> Result<(), String> {
-        Ok(())
-    }
-
     fn keys(
         &self,
         prefix: Bytes,

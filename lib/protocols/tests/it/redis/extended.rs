@@ -37,17 +37,6 @@ fn assert_aborts(backend: &MemoryBackend, command: &str, error: &str) {
 }
 
 #[test]
-fn no_extended_operation_reaches_a_store_that_lacks_them() {
-    let mut backend = MemoryBackend::new(1);
-    backend.is_upgrading = true;
-    let commands = "expire a 1 nx|set a 1 ifeq 2|delex a ifne 1|setrange a 1 x|incrbyfloat a 1|\
-                    msetnx a 1|rename a b|renamenx a b|flushdb|flushall async";
-    commands.split('|').for_each(|command| assert_aborts(&backend, command, "g1-2 is not"));
-    let replies = RedisClient::new(&backend).ask("set a 12;expiretime a;expire a 9;getrange a 1 1");
-    assert_eq!(replies, "+OK :-1 :1 $1 2");
-}
-
-#[test]
 fn a_command_beyond_a_shard_or_a_limit_aborts_its_transaction() {
     let backend = MemoryBackend::new(4);
     assert_aborts(&backend, "rename a b", "CROSSSLOT");

@@ -109,10 +109,6 @@ impl Backend for ClientBackend {
         self.shards
     }
 
-    fn check_extended_ops(&self) -> Result<(), String> {
-        Ok(())
-    }
-
     fn plants(&self, bug: &str) -> bool {
         self.tuning.plants(bug)
     }
