@@ -178,7 +178,6 @@ impl RingNode {
     pub(super) fn is_drained(&self) -> bool {
         let window = &self.handoffs;
         let is_removal = self.view.active_mover().is_some_and(|it| self.view.is_removed(it));
-        // tidy: allow(imports): this `room` is the list of planted bugs, not the storage.
         if is_removal || bug!(in self.tuning, MoveWaitsForHints) {
             return window.has_all() && window.waiting.is_empty();
         }

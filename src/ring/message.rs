@@ -240,8 +240,7 @@ pub(super) enum RingMessage {
     },
     Reap(Vec<(Bytes, u64)>),
 
-    /// The receiver of a handoff is out of disk space. Earlier releases drop this message, and just
-    /// keep the key in their window.
+    /// The receiver of a handoff is out of disk space.
     HandoffRefused {
         key: Bytes,
     },

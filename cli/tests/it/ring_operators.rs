@@ -50,8 +50,8 @@ fn only_a_run_with_operators_has_format_4() {
         serde_json::from_str::<Value>(&printed).unwrap()["format"].as_u64()
     };
     assert_eq!((format("ring-operations-swarm"), format("ring-basic")), (Some(4), Some(2)));
-    let error = Plan::from_json(&plan(4, json!({"backup": {}}))).unwrap_err().to_string();
-    assert!(error.contains("operators"), "{error}");
+    let read = Plan::from_json(&plan(4, json!({"backup": {}}))).unwrap();
+    assert_eq!(read.operators.len(), 1);
 }
 
 #[test]

@@ -107,6 +107,8 @@ fn without_choice_of_world(text: &str) -> Value {
             plan.remove("settings");
         }
     }
+    // An empty list of choices is not written.
+    plan.retain(|key, value| key != "sampled" || *value != json!([]));
     plan.into()
 }
 

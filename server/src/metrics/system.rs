@@ -78,7 +78,7 @@ mod tests {
             assert!(usage.resident_bytes > Some(1 << 20), "{usage:?}");
             assert!(usage.open_files > Some(0), "{usage:?}");
         }
-        let missing = SystemUsage::measure(&dir);
+        let missing = SystemUsage::measure(&dir.join("missing"));
         assert_eq!((missing.log_bytes, missing.snapshot_bytes), (None, None));
     }
 }

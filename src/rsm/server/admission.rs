@@ -1,8 +1,8 @@
 //! Which commands a leader accepts when the disks of its group are nearly full.
 //!
 //! Every member logs every command, so the member with the least room decides. The leader asks the
-//! others for their room, and subtracts what it has accepted since. A member that does not answer,
-//! such as one of an earlier release, sets no limit.
+//! others for their room, and subtracts what it has accepted since. A member that does not answer
+//! sets no limit.
 
 use super::Driver;
 use crate::bugs::bug;

@@ -86,7 +86,7 @@ pub async fn handshake_by_hand(address: SocketAddr) -> TcpStream {
     let (cluster, node, whom, boot) =
         (7u64.to_le_bytes(), [9u8, 0, 0, 0], [1u8, 0, 0, 0], [1u8, 0, 0, 0]);
     // Token 0: this node has no disk. Question 0: this node has not heard from the other one.
-    let rest = [&boot[..], &[0; 8], &[0; 4], &[5; 32]].concat();
+    let rest = [&boot[..], &[0; 8], &[0; 4], b"release3\x01", &[5; 23]].concat();
     let hello = [&b"shardlab"[..], &[4, 0], &[0], &cluster, &node, &whom, &rest].concat();
     // The answer to the question 0 is 0.
     stream.write_all(&[&hello[..], &[0; 8]].concat()).await.unwrap();

@@ -14,7 +14,6 @@ const MOVED: &[(&str, &str)] = &[
     ("kvraft/machine/slot.rs", "kvraft/store/slot.rs"),
     ("kvraft/machine/txn.rs", "kvraft/store/txn.rs"),
     ("kvraft/ticker.rs", "kvraft/store/ticker.rs"),
-    ("kvraft/write.rs", "kvraft/store/write.rs"),
     ("raft/archive.rs", "raft/catch_up/archive.rs"),
     ("raft/check_quorum.rs", "raft/extensions/check_quorum.rs"),
     ("raft/driver.rs", "raft/driver/mod.rs"),
@@ -49,7 +48,6 @@ const MOVED: &[(&str, &str)] = &[
     ("shardkv/moving.rs", "shardkv/store/moving.rs"),
     ("shardkv/receipts.rs", "shardkv/store/receipts.rs"),
     ("shardkv/reconciler.rs", "shardkv/migration/reconciler.rs"),
-    ("shardkv/write.rs", "shardkv/store/write.rs"),
     ("shardmaster/lab.rs", "shardmaster/lab/mod.rs"),
 ];
 
