@@ -61,7 +61,7 @@ pub mod lin {
 
 /// The checks that are made at every event of a run: see [`sim_oracle`].
 pub mod oracle {
-    pub use sim_model::checks::ViolationFacts;
+    pub use sim_model::checks::{Symptom, ViolationFacts};
     pub use sim_oracle::{
         ALWAYS_ENABLED, CheckInfo, CheckResult, Committed, Configuration, Durable, EntryDigest,
         Fact, FactKind, GhostServer, GhostState, GroupLoad, Invariant, LogView, MARKS, Mark,
@@ -94,5 +94,5 @@ pub mod shard {
     pub use sim_model::system::controller::{
         Controller, ControllerReply, ControllerRequest, ControllerSystem, ObservedConfig,
     };
-    pub use sim_oracle::shard::{ConfigHistory, Ownership};
+    pub use sim_oracle::shard::{ConfigError, ConfigHistory, Ownership};
 }

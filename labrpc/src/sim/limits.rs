@@ -58,6 +58,8 @@ pub enum Ending {
         node: NodeId,
         /// The panic message and its source location.
         message: String,
+        /// That location, as `FILE:LINE:COLUMN`.
+        place: Option<String>,
     },
     /// The run exceeded one of its [`RunLimits`]. The text names the limit.
     Budget(String),

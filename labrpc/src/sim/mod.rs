@@ -158,7 +158,7 @@ fn run_boxed(setup: Setup, main: Main<'_>) -> Finished<()> {
     match outcome {
         Ok(finished) => finished,
         Err(payload) => {
-            panic!("the driver of the simulation panicked: {}", panic_guard::describe(&*payload))
+            panic!("the driver of the simulation panicked: {}", panic_guard::describe(&*payload).0)
         }
     }
 }

@@ -48,16 +48,16 @@ pub(crate) fn watch_this_thread() -> Watch {
     Watch
 }
 
-/// The message of a caught panic, with its source location.
-pub(crate) fn describe(payload: &(dyn Any + Send)) -> String {
+/// The message of a caught panic, which ends with its source location, and that location alone.
+pub(crate) fn describe(payload: &(dyn Any + Send)) -> (String, Option<String>) {
     let message = payload
         .downcast_ref::<&str>()
         .map(ToString::to_string)
         .or_else(|| payload.downcast_ref::<String>().cloned())
         .unwrap_or_else(|| "a panic without a message".into());
     match PLACE.with(|slot| slot.borrow_mut().take()) {
-        Some(place) => format!("{message} (at {place})"),
-        None => message,
+        Some(place) => (format!("{message} (at {place})"), Some(place)),
+        None => (message, None),
     }
 }
 
@@ -71,9 +71,9 @@ pub(crate) fn end_run_on_panic(
 ) -> Poll<()> {
     catch_unwind(AssertUnwindSafe(poll)).unwrap_or_else(|payload| {
         let Some(node) = node else { resume_unwind(payload) };
-        let message = describe(&*payload);
+        let (message, place) = describe(&*payload);
         shared.probe.output.end_poll(shared);
-        shared.lock().end(Ending::Panic { node, message });
+        shared.lock().end(Ending::Panic { node, message, place });
         Poll::Ready(())
     })
 }

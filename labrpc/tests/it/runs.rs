@@ -161,7 +161,8 @@ fn a_panic_of_a_node_ends_the_run_with_message_and_location() {
             panic!("the log has a hole");
         })
     });
-    let Ending::Panic { node, message } = ending else { panic!("{ending:?}") };
+    let Ending::Panic { node, message, place } = ending else { panic!("{ending:?}") };
+    assert!(place.is_some_and(|it| it.starts_with(file!())));
     assert_eq!(node, S1);
     assert!(message.contains("the log has a hole") && message.contains("runs.rs"), "{message}");
 }

@@ -130,7 +130,7 @@ impl ServerMachine {
             lock(&self.state).running_in = Some(env.boot().0);
             let end = self.run_program(&env, &streams, earlier_starts).await;
             lock(&self.state).running_in = None;
-            let Some(GuestEnd { failure, exit_code, is_killed }) = end else { continue };
+            let Some(GuestEnd { failure, facts, exit_code, is_killed }) = end else { continue };
             let has_exited = exit_code.is_some();
             let order = lock(&self.state).order;
             let stays_down = match order {
@@ -148,7 +148,7 @@ impl ServerMachine {
                 return;
             }
             if !(is_killed || has_exited && self.settings().restarts_on_exit()) {
-                return referee.violate(failure.check, distinct(&failure.detail));
+                return referee.violate_with(failure.check, failure.detail, facts);
             }
             self.note(&format!("RESTART in {RESTART_AFTER:?}: {}", failure.detail));
             env.sleep(RESTART_AFTER).await;
@@ -211,24 +211,4 @@ impl ServerMachine {
         state.outdated.clear();
         Ok(())
     }
-}
-
-/// A signature has only the words of the first line that are not quoted. It needs the end of the
-/// log to tell two exits apart, and the function to tell two panics apart.
-fn distinct(detail: &str) -> String {
-    let mut frames = detail.lines().skip(1).filter_map(|it| it.trim().split_once("  "));
-    let function =
-        frames.find(|(place, _)| place.contains(".go:") && !place.starts_with("runtime/"));
-    let name = function.and_then(|it| it.1.rsplit('.').find(|it| !it.starts_with("func")));
-    let end = name.map_or("\n".into(), |it| format!(" in {it}\n"));
-    detail.replace('`', "").replacen('\n', &end, 1)
-}
-
-#[test]
-fn the_first_line_of_a_panic_names_its_function() {
-    let stack = "\n  goroutine 7:\n  runtime/panic.go:9  panic\n  a/log.go:3  a.(*Log).Cut.func1";
-    assert_eq!(
-        distinct(&format!("S1 panicked: `x`{stack}")),
-        format!("S1 panicked: x in Cut{stack}")
-    );
 }

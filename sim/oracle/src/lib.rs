@@ -9,22 +9,19 @@
 //! check as *not checked*.
 
 #![warn(missing_docs)]
-#![cfg_attr(
-    all(feature = "black-box-only", not(feature = "labs")),
-    allow(dead_code, unused_imports)
-)]
+#![cfg_attr(not(feature = "labs"), allow(dead_code, unused_imports))]
 
 mod catalog;
 mod ghost;
-#[cfg(any(feature = "labs", not(feature = "black-box-only")))]
+#[cfg(feature = "labs")]
 mod groups;
 mod marks;
-#[cfg(any(feature = "labs", not(feature = "black-box-only")))]
+#[cfg(feature = "labs")]
 mod raft;
 pub mod ring;
-#[cfg(any(feature = "labs", not(feature = "black-box-only")))]
+#[cfg(feature = "labs")]
 pub mod shard;
-#[cfg(any(feature = "labs", not(feature = "black-box-only")))]
+#[cfg(feature = "labs")]
 mod store;
 
 pub use catalog::{RUNNER_CHECKS, runner_check, runner_violation};
@@ -33,7 +30,7 @@ pub use marks::{MARKS, Mark, MarkCounts, MarkSet, ServiceMarks, pairs};
 pub use sim_model::checks::{ALWAYS_ENABLED, CheckInfo, FactKind, Needs, Violation, When};
 pub use sim_model::system::ServiceSnapshot;
 
-#[cfg(any(feature = "labs", not(feature = "black-box-only")))]
+#[cfg(feature = "labs")]
 pub use {
     catalog::all_checks,
     groups::Oracles,
@@ -44,10 +41,10 @@ pub use {
 };
 
 pub use catalog::operation_checks::OPERATION_CHECKS;
-#[cfg(any(feature = "labs", not(feature = "black-box-only")))]
+#[cfg(feature = "labs")]
 pub use groups::backups::ProcedureStart;
 pub use ring::facts::{RingFact, RingSnapshots};
 pub use ring::losses::LossKind;
 pub use ring::waivers::waiver_scopes;
-#[cfg(any(feature = "labs", not(feature = "black-box-only")))]
+#[cfg(feature = "labs")]
 pub use shard::operations::{ClusterOracle, OperationFinding};

@@ -16,10 +16,7 @@
 //! [`replicated_log`] imports none of these. It is a checker that a black box can add to its runs.
 
 #![warn(missing_docs)]
-#![cfg_attr(
-    all(feature = "black-box-only", not(feature = "labs")),
-    allow(dead_code, unused_imports)
-)]
+#![cfg_attr(not(feature = "labs"), allow(dead_code, unused_imports))]
 
 mod execution;
 mod monitor;

@@ -4,8 +4,8 @@ use crate::execution::{Notes, PlanRunner, Shared};
 use crate::monitor::{Monitor, RunLedger};
 use crate::protocols::protocol_of;
 use crate::{Record, RunFork, RunOutcome, RunReport};
+use labrpc::Time;
 use labrpc::sim::{Ending, EventTime, Finished, Fork, ForkChoice, Observer, RunProbe, Setup, run};
-use labrpc::{NodeId, Time};
 use sim_model::plan::Plan;
 use sim_model::system::System;
 use sim_oracle::{Violation, runner_violation};
@@ -193,21 +193,18 @@ fn violation_of_ending(ending: Ending, stamp: EventTime) -> Option<Violation> {
         Ending::Panic { message, .. } if message.starts_with(NOT_WRITTEN) => {
             ("not-written", message)
         }
-        Ending::Panic { node, message } => return Some(violation_of_panic(node, &message, stamp)),
+        Ending::Panic { node, message, place } => {
+            // Node 0 stands for the runner.
+            let node = Some(node).filter(|node| node.0 != 0);
+            let name = node.map_or("the runner".into(), |node| node.to_string());
+            let mut found = runner_violation("panic", format!("{name} panicked: {message}"), stamp);
+            found.facts.node = node;
+            found.facts.place = place;
+            return Some(found);
+        }
         Ending::Budget(budget) => {
             ("budget-exceeded", format!("the run exceeded a limit: {budget}"))
         }
     };
     Some(runner_violation(check, detail, stamp))
-}
-
-/// Node 0 stands for the runner. labrpc ends the message with the place of the panic.
-fn violation_of_panic(node: NodeId, message: &str, stamp: EventTime) -> Violation {
-    let node = Some(node).filter(|node| node.0 != 0);
-    let name = node.map_or("the runner".into(), |node| node.to_string());
-    let mut found = runner_violation("panic", format!("{name} panicked: {message}"), stamp);
-    let place = message.strip_suffix(')').and_then(|rest| rest.rsplit_once(" (at "));
-    found.facts.node = node;
-    found.facts.place = place.map(|(_, place)| place.into());
-    found
 }

@@ -3,7 +3,7 @@
 use crate::checkout::GoCheckout;
 use Selector::All;
 use labrpc::sim::Effect;
-use sim::oracle::Violation;
+use sim::oracle::{Symptom, Violation};
 use sim::plan::Step;
 use sim::prelude::*;
 use sim::scenario::Origin;
@@ -19,9 +19,7 @@ pub(crate) fn scenarios(part: &str) -> impl Iterator<Item = &'static Scenario> {
 pub(crate) fn is_excused(checkout: &GoCheckout, scenario: &str, violation: &Violation) -> bool {
     let is_about_progress = match &*violation.check {
         "progress" | "convergence" | "message-count" | "disk-size" | "budget-exceeded" => true,
-        "agreement" => {
-            ["was not applied", "different terms"].iter().any(|it| violation.detail.contains(it))
-        }
+        "agreement" => violation.facts.symptom == Some(Symptom::Late),
         _ => false,
     };
     let mut all = ["3A", "3B", "3C", "3D"].into_iter().flat_map(scenarios);

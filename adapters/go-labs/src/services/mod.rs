@@ -23,7 +23,7 @@ use crate::labs::{Design, Lab};
 use crate::program::GoPart;
 use cluster::GoCluster;
 use run::GoRun;
-use sim::oracle::{CheckInfo, Violation};
+use sim::oracle::{CheckInfo, Symptom, Violation};
 use sim::plan::Plan;
 use sim::scenario::{Origin, Scenario};
 use sim::system::black_box::{BlackBox, BlackBoxRun, Referee};
@@ -68,7 +68,7 @@ impl GoServices {
         // No year allows `Submit` to miss its own result.
         let is_excused = |it| {
             plans::is_excused((scenario, it), check)
-                && !violation.detail.contains("has executed it")
+                && violation.facts.symptom != Some(Symptom::MissedResult)
         };
         (check == "speed" && !self.part.checkout.has_speed_test)
             || self.origin_of(scenario).is_some_and(is_excused)

@@ -172,7 +172,7 @@ fn answer(test: &ServiceTest, parent: &Parent) {
     let (json, detail): (String, usize) = receive(&parent.tasks);
     let detail = [Detail::Summary, Detail::Trace, Detail::Report][detail];
     // The shrinker may set a time limit that no file could have.
-    let plan = Plan::from_json_unchecked(&json).expect("the first process has written it");
+    let plan = Plan::parse(&json).expect("the first process has written it");
     // A recording moves the later allocations, so all runs have one.
     let run = execute(test, &plan, detail, Record::Everything);
     _ = send_to_parent(&parent.prefix, &WorkerMessage::Answer(Box::new(run)));

@@ -18,6 +18,7 @@ use shardlab_labs::raft::{Applies, ApplyMsg, RaftNode};
 use shardlab_labs::rsm::{RaftLink, StateMachine, WrongLeader};
 use shardlab_labs::{Env, Rpc, Submission, encode};
 use sim::oracle::{CheckInfo, runner_check};
+use sim::oracle::{Symptom, ViolationFacts};
 use sim::plan::Plan;
 use sim::system::black_box::{BlackBoxClient, BlackBoxRun, LeaderProbe};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -369,9 +370,9 @@ impl CounterServer {
         lock(&self.run.ledger).replica(server).open_calls -= 1;
         let result = match outcome {
             Ok(result) => result,
-            Err(why) => {
+            Err((why, facts)) => {
                 let detail = format!("call {tag} still waits at {server} {why}");
-                referee.violate(&SUBMIT_RETURNS, detail);
+                referee.violate_with(&SUBMIT_RETURNS, detail, facts);
                 return false;
             }
         };
@@ -390,7 +391,12 @@ impl CounterServer {
     }
 
     /// Completes when a call that began in this state of Raft should have returned, and says why.
-    async fn overdue(&self, tag: u64, (term, was_leader): (Term, bool)) -> String {
+    async fn overdue(
+        &self,
+        tag: u64,
+        (term, was_leader): (Term, bool),
+    ) -> (String, ViolationFacts) {
+        let mut facts = ViolationFacts::default();
         let why = loop {
             self.env.sleep(CALL_TIMEOUT).await;
             if !was_leader {
@@ -398,6 +404,7 @@ impl CounterServer {
             } else if (self.state)().0 != term {
                 break format!("after {term} has ended");
             } else if lock(&self.run.ledger).has_executed(self.env.me(), tag) {
+                facts.symptom = Some(Symptom::MissedResult);
                 break "after this server has executed it".into();
             }
         };
@@ -410,7 +417,7 @@ impl CounterServer {
         for _ in 0..RETURN_POLLS {
             self.env.sleep(CALL_TIMEOUT).await;
         }
-        why
+        (why, facts)
     }
 }
 

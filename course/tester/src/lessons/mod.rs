@@ -11,7 +11,7 @@ pub use vocabulary::unknown_term;
 
 use crate::common::PartUnderTest;
 use shardlab_labs::shard::key_to_shard;
-use sim::oracle::{CheckInfo, Violation};
+use sim::oracle::{CheckInfo, Symptom, Violation};
 use sim::system::{MessageSummary, Wording};
 use std::ops::RangeInclusive;
 
@@ -101,7 +101,7 @@ fn lessons_of(part: &str, found: &Violation) -> Vec<&'static Lesson> {
     // The two differ only in when the tester stops waiting.
     let check = if found.check == "availability" { "progress" } else { &found.check };
     // The laboratory's own lesson is about this very mistake.
-    let is_explained = found.detail.starts_with("`start` of ");
+    let is_explained = found.facts.symptom == Some(Symptom::WrongIndex);
     let all = [raft::LESSONS, services::LESSONS, liveness::LESSONS].into_iter().flatten();
     all.filter(|it| it.check == check && it.parts.contains(&part) && !is_explained).collect()
 }

@@ -104,6 +104,28 @@ pub struct ViolationFacts {
     /// What held the system up, if the violation is a timeout.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub obstacle: Option<String>,
+    /// The innermost function of a Go server's panic, outside Go's runtime.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub function: Option<String>,
+    /// The last line in the log of a Go server that has exited.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_line: Option<String>,
+    /// In which way the check has failed, if it can fail in several.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub symptom: Option<Symptom>,
+}
+
+/// A way in which a check can fail that the course treats differently from the others.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Symptom {
+    /// The servers do not agree yet, but none has contradicted another.
+    Late,
+    /// A command is committed at another index than the one that its leader has promised.
+    WrongIndex,
+    /// A call still waits, although its server has executed the operation.
+    MissedResult,
 }
 
 impl ViolationFacts {

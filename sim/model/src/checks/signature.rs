@@ -25,7 +25,12 @@ impl Signature {
     pub fn of(violation: &Violation) -> Signature {
         let Violation { check, detail, facts, .. } = violation;
         let line = facts.place.as_deref().and_then(|place| position(place).first().copied());
-        Signature { check: check.clone(), pattern: pattern(detail), line, setting: None }
+        // A pattern leaves out quotations, but two exits differ only in the end of their logs.
+        let last_line = facts.last_line.as_ref().map(|line| pattern(&line.replace('`', "")));
+        let function = facts.function.as_ref().map(|name| pattern(&format!("in {name}")));
+        let parts = [pattern(detail)].into_iter().chain(last_line).chain(function);
+        let pattern = Vec::from_iter(parts.filter(|part| !part.is_empty())).join(" ");
+        Signature { check: check.clone(), pattern, line, setting: None }
     }
 
     /// Whether a smaller plan's violation can stand for this one. Unrelated mistakes end in a panic
@@ -174,6 +179,16 @@ mod tests {
 
     fn signature(check: &'static str, detail: &str) -> Signature {
         Signature::of(&violation(check, detail))
+    }
+
+    #[test]
+    fn the_function_or_the_last_line_of_a_go_server_ends_its_signature() {
+        let mut panic = violation("panic", "S1 panicked: no\n  a/log.go:3  a.(*Log).Cut");
+        panic.facts.function = Some("Cut".into());
+        assert_eq!(Signature::of(&panic).to_string(), "panic: panicked: no in Cut");
+        let mut exit = violation("panic", "S1 ended; its log ends with `12:00 no wal`");
+        exit.facts.last_line = Some("12:00 no wal".into());
+        assert_eq!(Signature::of(&exit).to_string(), "panic: ended; its log ends with no wal");
     }
 
     #[test]

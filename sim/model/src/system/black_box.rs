@@ -11,7 +11,7 @@ use super::{
     BugInfo, LogStep, MessageClass, MessageSummary, RunChecker, ServiceObserver, System,
     SystemOptions, Wording,
 };
-use crate::checks::{CheckInfo, Violation};
+use crate::checks::{CheckInfo, Violation, ViolationFacts};
 use crate::plan::Plan;
 use futures::future::BoxFuture;
 use history::{Call, Reply};
@@ -144,9 +144,13 @@ pub trait Referee: Send + Sync {
     fn now(&self) -> Time;
 
     /// Reports a violation, which ends the run unless the plan disables the check.
-    /// `sim::oracle::runner_check` has
-    /// the general checks.
-    fn violate(&self, check: &'static CheckInfo, detail: String);
+    /// `sim::oracle::runner_check` has the general checks.
+    fn violate(&self, check: &'static CheckInfo, detail: String) {
+        self.violate_with(check, detail, ViolationFacts::default());
+    }
+
+    /// Like [`violate`](Referee::violate), with the facts that tell this violation from others.
+    fn violate_with(&self, check: &'static CheckInfo, detail: String, facts: ViolationFacts);
 
     /// Writes a line to the trace, in the lane of a node or in that of the laboratory.
     fn note(&self, node: Option<NodeId>, text: &str);

@@ -5,10 +5,10 @@ mod runner_checks;
 
 pub use runner_checks::RUNNER_CHECKS;
 
-#[cfg(any(feature = "labs", not(feature = "black-box-only")))]
+#[cfg(feature = "labs")]
 use crate::raft::{Invariants, membership_change};
 use crate::ring;
-#[cfg(any(feature = "labs", not(feature = "black-box-only")))]
+#[cfg(feature = "labs")]
 use crate::store::{expiry, reply_matches_log, stale_read, watch};
 use labrpc::sim::EventTime;
 use operation_checks::OPERATION_CHECKS;
@@ -16,7 +16,7 @@ use sim_model::checks::{CheckInfo, Violation};
 use sim_model::plan::Plan;
 
 /// Checks that compare the logs of all groups, or a log with what a server reports.
-#[cfg(any(feature = "labs", not(feature = "black-box-only")))]
+#[cfg(feature = "labs")]
 static CROSS_GROUP_CHECKS: [&CheckInfo; 5] = [
     &membership_change::IN_USE,
     &reply_matches_log::INFO,
@@ -24,11 +24,11 @@ static CROSS_GROUP_CHECKS: [&CheckInfo; 5] = [
     &expiry::INFO,
     &watch::INFO,
 ];
-#[cfg(all(feature = "black-box-only", not(feature = "labs")))]
+#[cfg(not(feature = "labs"))]
 static CROSS_GROUP_CHECKS: [&CheckInfo; 0] = [];
 
 /// All checks: the invariants, the checks across groups, and those of the runner.
-#[cfg(any(feature = "labs", not(feature = "black-box-only")))]
+#[cfg(feature = "labs")]
 pub fn all_checks() -> Vec<&'static CheckInfo> {
     let plan = Plan::default();
     Invariants::new(&plan, Box::new(|_| false))

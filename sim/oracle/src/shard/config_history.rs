@@ -7,6 +7,17 @@
 use sim_model::system::controller::{ControllerRequest, ObservedConfig};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// How a reply of the controller is wrong. Each variant has the description.
+#[derive(Debug, PartialEq, Eq)]
+pub enum ConfigError {
+    /// It has the number of an older configuration, or one that another change has got.
+    Number(String),
+    /// It differs from an earlier reply for the same number.
+    Changed(String),
+    /// It does not follow from the request and the previous configuration.
+    Content(String),
+}
+
 /// The configurations and changes that clients have learned of.
 #[derive(Debug, Default)]
 pub struct ConfigHistory {
@@ -34,17 +45,19 @@ impl ConfigHistory {
         request: ControllerRequest,
         num: u64,
         floor: u64,
-    ) -> Result<(), String> {
+    ) -> Result<(), ConfigError> {
         if num <= floor {
-            return Err(format!(
+            return Err(ConfigError::Number(format!(
                 "the {request} created configuration {num}, but {floor} existed before the request"
-            ));
+            )));
         }
         if let Some(other) = self.created_by.insert(num, request.clone()) {
-            return Err(format!("both the {other} and the {request} created configuration {num}"));
+            return Err(ConfigError::Number(format!(
+                "both the {other} and the {request} created configuration {num}"
+            )));
         }
         self.highest_seen = self.highest_seen.max(num);
-        self.check_step(num)
+        self.check_step(num).map_err(ConfigError::Content)
     }
 
     /// Compares a configuration with the previous one, if both are known.
@@ -70,34 +83,35 @@ impl ConfigHistory {
         asked: Option<u64>,
         config: ObservedConfig,
         floor: u64,
-    ) -> Result<(), String> {
+    ) -> Result<(), ConfigError> {
         let num = config.num;
         match asked {
             Some(asked) if num != asked && (num > asked || num < floor) => {
-                return Err(format!(
+                return Err(ConfigError::Number(format!(
                     "a query for configuration {asked} returned {num}, but {floor} existed before \
                      the query"
-                ));
+                )));
             }
             None if num < floor => {
-                return Err(format!(
+                return Err(ConfigError::Number(format!(
                     "a query for the latest configuration returned {num}, but {floor} existed \
                      before the query"
-                ));
+                )));
             }
             _ => {}
         }
-        check_owners(&config)?;
+        check_owners(&config).map_err(ConfigError::Content)?;
         if let Some(known) = self.known.get(&num) {
             if *known != config {
-                return Err(format!("configuration {num} changed from {known:?} to {config:?}"));
+                return Err(ConfigError::Changed(format!(
+                    "configuration {num} changed from {known:?} to {config:?}"
+                )));
             }
             return Ok(());
         }
         self.known.insert(num, config);
         self.highest_seen = self.highest_seen.max(num);
-        self.check_step(num)?;
-        self.check_step(num + 1)
+        self.check_step(num).and_then(|()| self.check_step(num + 1)).map_err(ConfigError::Content)
     }
 }
 
@@ -235,6 +249,10 @@ mod tests {
         configs
             .iter()
             .try_for_each(|config| history.check_query(Some(config.num), config.clone(), 0))
+            .map_err(|error| match error {
+                ConfigError::Content(detail) => detail,
+                other => panic!("{other:?}"),
+            })
     }
 
     #[test]
@@ -286,12 +304,8 @@ mod tests {
     fn a_configuration_never_changes() {
         let mut history = ConfigHistory::default();
         history.check_query(Some(1), config(1, "22", &[2]), 0).unwrap();
-        assert!(
-            history
-                .check_query(Some(1), config(1, "33", &[3]), 0)
-                .unwrap_err()
-                .contains("changed from")
-        );
+        let error = history.check_query(Some(1), config(1, "33", &[3]), 0).unwrap_err();
+        assert!(matches!(error, ConfigError::Changed(it) if it.contains("changed from")));
     }
 
     #[test]
@@ -300,11 +314,9 @@ mod tests {
         history.check_change(ControllerRequest::Join(vec![2]), 3, 2).unwrap();
         assert_eq!(history.highest_seen(), 3);
         assert!(history.check_change(ControllerRequest::Leave(vec![2]), 3, 3).is_err());
+        let error = history.check_query(None, config(2, "22", &[2]), 3).unwrap_err();
         assert!(
-            history
-                .check_query(None, config(2, "22", &[2]), 3)
-                .unwrap_err()
-                .contains("latest configuration returned 2")
+            matches!(error, ConfigError::Number(it) if it.contains("latest configuration returned 2"))
         );
         assert_eq!(
             history.check_query(Some(2), config(2, "22", &[2]), 3),
@@ -326,10 +338,9 @@ mod tests {
             history.check_query(Some(2), after, 1)
         };
         let same = || config(2, "2233", &[2, 3]);
+        let error = judged(ControllerRequest::Join(vec![3]), same()).unwrap_err();
         assert!(
-            judged(ControllerRequest::Join(vec![3]), same())
-                .unwrap_err()
-                .contains("is not the correct result of the join of 3")
+            matches!(error, ConfigError::Content(it) if it.contains("is not the correct result of the join of 3"))
         );
         assert!(judged(ControllerRequest::Leave(vec![9]), same()).is_err());
         assert!(judged(ControllerRequest::Move(0, 3), same()).is_err());
@@ -351,11 +362,7 @@ mod tests {
     fn two_changes_create_different_configurations() {
         let mut history = ConfigHistory::default();
         history.check_change(ControllerRequest::Join(vec![2]), 1, 0).unwrap();
-        assert!(
-            history
-                .check_change(ControllerRequest::Join(vec![3]), 1, 0)
-                .unwrap_err()
-                .contains("both")
-        );
+        let error = history.check_change(ControllerRequest::Join(vec![3]), 1, 0).unwrap_err();
+        assert!(matches!(error, ConfigError::Number(it) if it.contains("both")));
     }
 }

@@ -4,5 +4,5 @@ mod config_history;
 pub(crate) mod operations;
 mod ownership;
 
-pub use config_history::ConfigHistory;
+pub use config_history::{ConfigError, ConfigHistory};
 pub use ownership::Ownership;

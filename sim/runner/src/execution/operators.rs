@@ -108,7 +108,12 @@ impl OperatorNode {
             }
             if command.expect_success && result.is_err() {
                 let detail = format!("`{}` {}", command.run, OperatorStep::Ended(result));
-                end_with_violation(&self.lab, runner_check("availability"), detail);
+                end_with_violation(
+                    &self.lab,
+                    runner_check("availability"),
+                    detail,
+                    Default::default(),
+                );
             }
         }
         shared.operator_finished();

@@ -353,6 +353,7 @@ impl PlanRunner {
         self.lab.with_ledger(|ledger| {
             let mut found = runner_violation(check, detail, ledger.stamp).with_lesson(cause.lesson);
             found.facts.obstacle = obstacle;
+            found.facts.symptom = cause.symptom;
             ledger.violate(found);
         });
         self.lab.execute(SimCommand::End);

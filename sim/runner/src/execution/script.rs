@@ -5,6 +5,7 @@ use super::stall::{Attempts, Cause};
 use crate::monitor::{Monitored, Traffic, TrafficCounter};
 use labrpc::sim::{DiskVersion, DurationRange, NodeSet, SimDuration};
 use labrpc::{NodeId, Term, Time};
+use sim_model::checks::Symptom;
 use sim_model::plan::{Condition, OnTimeout, Selector, Step};
 use sim_model::system::MessageClass;
 use sim_oracle::hash_of_command;
@@ -167,7 +168,8 @@ impl PlanRunner {
                 let detail = format!("connected servers are in different terms: {terms:?}");
                 let lesson = "Each server must adopt a later term from any request or reply. If \
                               the terms keep rising, heartbeats do not prevent elections.";
-                self.violate_for("agreement", detail, Cause::lesson(lesson)).map(|()| None)
+                let cause = Cause::lesson(lesson).with(Symptom::Late);
+                self.violate_for("agreement", detail, cause).map(|()| None)
             }
         }
     }
@@ -297,7 +299,8 @@ impl PlanRunner {
                 let detail = format!(
                     "a command with tag `{tag}` ({index}) was not applied on {on} within {timeout}"
                 );
-                self.violate_for("agreement", detail, self.lack_of_apply(command, on))?;
+                let cause = self.lack_of_apply(command, on).with(Symptom::Late);
+                self.violate_for("agreement", detail, cause)?;
             }
         }
         Ok(())

@@ -7,6 +7,7 @@ use super::plan_runner::{PlanRunner, Proposed, Stop};
 use crate::monitor::Monitored;
 use labrpc::sim::NodeSet;
 use labrpc::{Index, NodeId, Term};
+use sim_model::checks::Symptom;
 use sim_oracle::Stalemate;
 
 /// What the evidence says about a violation.
@@ -16,15 +17,20 @@ pub(crate) struct Cause {
     pub evidence: Option<String>,
     /// `None`: the lesson of the check.
     pub lesson: Option<&'static str>,
+    pub symptom: Option<Symptom>,
 }
 
 impl Cause {
     pub(crate) fn of(evidence: String, lesson: &'static str) -> Cause {
-        Cause { evidence: Some(evidence), lesson: Some(lesson) }
+        Cause { evidence: Some(evidence), ..Cause::lesson(lesson) }
     }
 
     pub(crate) fn lesson(lesson: &'static str) -> Cause {
-        Cause { evidence: None, lesson: Some(lesson) }
+        Cause { lesson: Some(lesson), ..Cause::default() }
+    }
+
+    pub(super) fn with(self, symptom: Symptom) -> Cause {
+        Cause { symptom: Some(symptom), ..self }
     }
 
     pub(super) fn waiting_client(client: u32) -> Cause {
@@ -139,19 +145,17 @@ impl PlanRunner {
         attempts: &Attempts,
         (via, on): (NodeSet, NodeSet),
     ) -> Result<(), Stop> {
-        if let Some((detail, lesson)) = self.broken_interface(attempts) {
-            return self.violate_for("progress", detail, Cause::lesson(lesson));
+        if let Some((detail, cause)) = self.broken_interface(attempts) {
+            return self.violate_for("progress", detail, cause);
         }
         let is_committed = |it: &&Proposed| self.committed_hash(it) == Some(it.hash);
         let best = attempts.accepted.iter().find(is_committed).or(attempts.accepted.last());
         let cause = match (best, self.leader_of(via)) {
             (Some(proposed), _) if is_committed(&proposed) => self.lack_of_apply(*proposed, on),
             (_, None) => {
-                let Cause { evidence, lesson } = self.lack_of_leader(via, attempts.term);
-                Cause {
-                    evidence: evidence.map(|it| format!("none of {via} leads, and {it}")),
-                    lesson,
-                }
+                let cause = self.lack_of_leader(via, attempts.term);
+                let evidence = cause.evidence.map(|it| format!("none of {via} leads, and {it}"));
+                Cause { evidence, ..cause }
             }
             (Some(proposed), _) => self.lack_of_apply(*proposed, on),
             (None, _) => Cause::default(),
@@ -180,15 +184,15 @@ impl PlanRunner {
         let is_promised = |copy: &Index| attempts.accepted.iter().any(|it| it.index == *copy);
         match self.copies(attempts, last.at).into_iter().find(|copy| !is_promised(copy)) {
             Some(copy) => {
-                let (detail, lesson) = wrong_index(last, copy);
-                self.violate_for("agreement", detail, Cause::lesson(lesson))
+                let (detail, cause) = wrong_index(last, copy);
+                self.violate_for("agreement", detail, cause)
             }
             None => Ok(()),
         }
     }
 
-    /// A message and a lesson, if the answers to the proposals do not mean what they must.
-    fn broken_interface(&self, attempts: &Attempts) -> Option<(String, &'static str)> {
+    /// A message and its cause, if the answers to the proposals do not mean what they must.
+    fn broken_interface(&self, attempts: &Attempts) -> Option<(String, Cause)> {
         let Attempts { accepted, refusal, .. } = attempts;
         let at = accepted.last().map(|it| it.at).or(refusal.map(|(node, _)| node))?;
         let copies = self.copies(attempts, at);
@@ -202,13 +206,17 @@ impl PlanRunner {
                      the committed log: {}",
                     copies.len()
                 ),
-                "`start` only adds the command to the log. It must return at once, and must wait \
+                Cause::lesson(
+                    "`start` only adds the command to the log. It must return at once, and must wait \
                  neither for replies nor for the commit.",
+                ),
             )),
             (None, Some((node, false)), _) => Some((
                 format!("{node} says that it leads, but `start` accepts no command"),
-                "`start` and `state` must agree on who leads. If a leader refuses commands for a \
+                Cause::lesson(
+                    "`start` and `state` must agree on who leads. If a leader refuses commands for a \
                  while, find out what should have ended that.",
+                ),
             )),
             (Some(last), _, Some(copy))
                 if accepted.iter().all(|it| !copies.contains(&it.index)) =>
@@ -249,11 +257,11 @@ impl PlanRunner {
     }
 }
 
-fn wrong_index(Proposed { at, index, .. }: &Proposed, copy: Index) -> (String, &'static str) {
+fn wrong_index(Proposed { at, index, .. }: &Proposed, copy: Index) -> (String, Cause) {
     (
         format!("`start` of {at} returns {index}, but the command is committed at {copy}"),
-        "`start` must return the index at which the command will be applied. The first entry has \
-         index 1.",
+        Cause::lesson("`start` must return the index at which the command will be applied. The first entry has \
+         index 1.").with(Symptom::WrongIndex),
     )
 }
 

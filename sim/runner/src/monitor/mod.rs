@@ -22,6 +22,7 @@ pub use waiters::Interest;
 
 use labrpc::sim::{EventTime, Observed, Observer, SimCommand, SimHandle, View};
 use labrpc::{NodeId, SourceLine};
+use sim_model::checks::ViolationFacts;
 use sim_model::{CodeEvent, CodeRemark};
 use sim_oracle::{CheckInfo, Violation};
 use std::any::Any;
@@ -80,9 +81,14 @@ pub trait Monitored {
 }
 
 /// Reports a violation at the latest event, and ends the run unless the plan disables the check.
-pub fn end_with_violation(lab: &SimHandle, check: &'static CheckInfo, detail: String) {
+pub fn end_with_violation(
+    lab: &SimHandle,
+    check: &'static CheckInfo,
+    detail: String,
+    facts: ViolationFacts,
+) {
     let ends = lab.with_ledger(|ledger| {
-        ledger.violate(Violation::of(check, detail, ledger.stamp));
+        ledger.violate(Violation { facts, ..Violation::of(check, detail, ledger.stamp) });
         ledger.violation.is_some()
     });
     if ends {

@@ -1,6 +1,6 @@
 //! The limits of a guest, and how its end becomes a finding.
 
-use sim_model::checks::CheckInfo;
+use sim_model::checks::{CheckInfo, ViolationFacts};
 use std::fmt;
 use wasmtime::{Error, ResourceLimiter, Trap, WasmBacktrace};
 
@@ -95,16 +95,22 @@ impl ResourceLimiter for GrowthLimits {
 }
 
 /// `error` is `None` if the main function has returned.
-pub fn explain(name: &str, error: Option<Error>, words: LastWords) -> GuestFailure {
+pub fn explain(
+    name: &str,
+    error: Option<Error>,
+    words: LastWords,
+) -> (GuestFailure, ViolationFacts) {
     let error = error.unwrap_or_else(|| GuestStop::Exit(0).into());
     let (stack, trap) = (functions(&error), error.downcast_ref().copied());
     let panic = sim_oracle::runner_check("panic");
-    let log = match &words {
-        LastWords::Line(line) if !line.is_empty() => format!("; its log ends with `{line}`"),
-        _ => String::new(),
+    let last_line = match &words {
+        LastWords::Line(line) if !line.is_empty() => Some(line.clone()),
+        _ => None,
     };
+    let log = last_line.as_ref().map_or(String::new(), |it| format!("; its log ends with `{it}`"));
+    let mut facts = ViolationFacts::default();
     let (check, what) = match (error.downcast(), trap, words) {
-        (Ok(GuestStop::Refused(failure)), ..) => return failure,
+        (Ok(GuestStop::Refused(failure)), ..) => return (failure, facts),
         (Ok(GuestStop::Memory(limit)), ..) => {
             (MEMORY_LIMIT, format!("needs more than {limit} MiB of memory{stack}"))
         }
@@ -119,11 +125,21 @@ pub fn explain(name: &str, error: Option<Error>, words: LastWords) -> GuestFailu
         }
         (_, Some(Trap::OutOfFuel), _) => (ENDLESS_LOOP, format!("computes without an end{stack}")),
         (_, Some(Trap::StackOverflow), _) => (MEMORY_LIMIT, format!("overflows its stack{stack}")),
-        (.., LastWords::Panic(lines)) => (panic, format!("panicked: {}", go_stack(&lines))),
-        (Ok(GuestStop::Exit(code)), ..) => (panic, format!("ended with exit code {code}{log}")),
-        (Err(error), ..) => (panic, format!("stopped with `{}`{log}{stack}", error.root_cause())),
+        (.., LastWords::Panic(lines)) => {
+            let (text, function) = go_stack(&lines);
+            facts.function = function;
+            (panic, format!("panicked: {text}"))
+        }
+        (Ok(GuestStop::Exit(code)), ..) => {
+            facts.last_line = last_line;
+            (panic, format!("ended with exit code {code}{log}"))
+        }
+        (Err(error), ..) => {
+            facts.last_line = last_line;
+            (panic, format!("stopped with {}{log}{stack}", error.root_cause()))
+        }
     };
-    GuestFailure { check, detail: format!("{name} {what}") }
+    (GuestFailure { check, detail: format!("{name} {what}") }, facts)
 }
 
 /// The innermost functions, each on a new line, without those of Go's runtime.
@@ -140,21 +156,38 @@ fn functions(error: &Error) -> String {
 }
 
 /// Go prints two lines for each call: the function with its arguments, and the place with an
-/// offset. This keeps the function and the place.
-fn go_stack(lines: &[String]) -> String {
+/// offset. This keeps the function and the place, and also returns the name of the innermost
+/// function outside the runtime.
+fn go_stack(lines: &[String]) -> (String, Option<String>) {
+    let mut innermost = None;
     let mut shown: Vec<String> = Vec::new();
     for line in lines.iter().filter(|line| !line.is_empty()) {
         match line.strip_prefix('\t').filter(|it| it.contains(".go:") || it.contains(".s:")) {
             Some(place) => {
                 let call = shown.pop().unwrap_or_default();
                 let function = call.strip_suffix(')').and_then(|it| it.rsplit_once('('));
-                let (function, place) =
-                    (function.map_or(&*call, |it| it.0), place.split(" +").next());
-                shown.push(format!("  {}{function}", place.unwrap_or_default()));
+                let function = function.map_or(&*call, |it| it.0);
+                let place = place.split(" +").next().unwrap_or_default();
+                if innermost.is_none() && place.contains(".go:") && !place.starts_with("runtime/") {
+                    // Go names a closure `func1`, after the function that contains it.
+                    let name = function.trim().rsplit('.').find(|it| !it.starts_with("func"));
+                    innermost = name.map(String::from);
+                }
+                shown.push(format!("  {place}{function}"));
             }
             None if shown.is_empty() => shown.push(line.trim_start_matches("panic: ").into()),
             None => shown.push(format!("  {}", line.trim())),
         }
     }
-    shown.join("\n")
+    (shown.join("\n"), innermost)
+}
+
+#[test]
+fn a_panic_names_its_innermost_function_outside_the_runtime() {
+    let printed = "panic: no\ngoroutine 7:\npanic({0x1})\n\truntime/panic.go:9 +0x1\n\
+                   a.(*Log).Cut.func1()\n\ta/log.go:3 +0x2\nmain.main()\n\ta/main.go:5 +0x3";
+    let words = LastWords::Panic(printed.lines().map(String::from).collect());
+    let (failure, facts) = explain("S1", Some(GuestStop::Exit(2).into()), words);
+    assert!(failure.detail.contains("\n  a/log.go:3  a.(*Log).Cut.func1"), "{}", failure.detail);
+    assert_eq!(facts.function.as_deref(), Some("Cut"));
 }

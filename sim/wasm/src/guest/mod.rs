@@ -30,6 +30,7 @@ pub use streams::{ASSERTION_FILE, OutputReader};
 use bytes::Bytes;
 use failure::{GuestStop, LastWords};
 use labrpc::{Env, Rng};
+use sim_model::checks::ViolationFacts;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use wasmtime::{InstancePre, Memory, Store};
@@ -88,6 +89,8 @@ pub struct GuestHost {
 pub struct GuestEnd {
     /// The end as a finding.
     pub failure: GuestFailure,
+    /// What tells this end from others.
+    pub facts: ViolationFacts,
     /// `None` unless the program has called `exit` or returned, without a panic.
     pub exit_code: Option<u32>,
     /// Whether an armed failpoint has killed it.
@@ -143,7 +146,8 @@ pub async fn run(
         _ => None,
     };
     let is_killed = matches!(stop, Some(GuestStop::Failpoint(_)));
-    GuestEnd { failure: failure::explain(&setup.name, error, words), exit_code, is_killed }
+    let (failure, facts) = failure::explain(&setup.name, error, words);
+    GuestEnd { failure, facts, exit_code, is_killed }
 }
 
 async fn start(

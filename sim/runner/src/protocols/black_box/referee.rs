@@ -8,6 +8,7 @@ use labrpc::settings::DISK_FAULTS_EXCUSE_EXITS;
 use labrpc::sim::{SimCommand, SimDuration, SimHandle};
 use labrpc::{Env, NodeId, Time};
 use sim_model::CodeObserver;
+use sim_model::checks::ViolationFacts;
 use sim_model::system::black_box::Referee;
 use sim_model::system::kv::{CallError, ClerkReply};
 use sim_model::system::{LogStep, RunChecker};
@@ -28,10 +29,10 @@ impl Referee for RunReferee {
         self.lab.now()
     }
 
-    fn violate(&self, check: &'static CheckInfo, detail: String) {
+    fn violate_with(&self, check: &'static CheckInfo, detail: String, facts: ViolationFacts) {
         // An event is one line. The report has the whole text.
         self.lab.note(None, detail.lines().next().unwrap_or_default());
-        end_with_violation(&self.lab, check, detail);
+        end_with_violation(&self.lab, check, detail, facts);
     }
 
     fn note(&self, node: Option<NodeId>, text: &str) {

@@ -74,7 +74,7 @@ fn observer(env: &Env, lab: &SimHandle) -> ServiceObserver {
         }
     })
     .on_members(move |members| _ = reporter.report_from(&node, &ServiceReport::Uses(members)))
-    .on_violation(move |check, detail| end_with_violation(&run, check, detail))
+    .on_violation(move |check, detail| end_with_violation(&run, check, detail, Default::default()))
 }
 
 /// The state of the runner's service.

@@ -285,6 +285,6 @@ fn difference(known: &GhostState, nodes: NodeSet, term: Term) -> Option<(String,
     let (odd, _) = nodes.iter().zip(&ends).min_by_key(is_rare)?;
     ends.iter().any(|end| *end != ends[0]).then(|| {
         let evidence = Some(format!("the log of {odd} differs from that of another server"));
-        (format!("the logs end at {ends:?}"), Cause { evidence, lesson: None })
+        (format!("the logs end at {ends:?}"), Cause { evidence, lesson: None, symptom: None })
     })
 }

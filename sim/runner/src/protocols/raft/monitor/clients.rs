@@ -6,6 +6,7 @@ use crate::reports::display::describe_exchange;
 use labrpc::sim::EventTime;
 use labrpc::{NodeId, Time};
 use sim_model::system::kv::{CallError, ReplicaReply};
+use sim_oracle::shard::ConfigError;
 use sim_oracle::{Fact, Mark, Violation, runner_violation};
 
 impl RaftMonitor {
@@ -33,8 +34,8 @@ impl RaftMonitor {
                 self.controller.invoked(process, ask)
             }
             ClientReport::ControllerReturned { process, ref result } => {
-                if let Err(detail) = self.controller.returned(process, result.as_ref()) {
-                    let lesson = lesson_of_configurations(&detail);
+                if let Err(error) = self.controller.returned(process, result.as_ref()) {
+                    let (detail, lesson) = with_lesson(error);
                     let found = runner_violation("configurations", detail, stamp);
                     self.ledger.violate(found.with_lesson(lesson));
                 }
@@ -107,19 +108,23 @@ impl RaftMonitor {
     }
 }
 
-/// `None` if two replies differ for one configuration: the lesson of the check is about that.
-fn lesson_of_configurations(detail: &str) -> Option<&'static str> {
-    if detail.contains("changed from") {
-        None
-    } else if detail.contains("existed before") || detail.starts_with("both") {
-        Some(
-            "A reply has the wrong number. A query must see each change acknowledged before it, \
+/// The lesson of the check itself is about a configuration that changes.
+fn with_lesson(error: ConfigError) -> (String, Option<&'static str>) {
+    match error {
+        ConfigError::Changed(detail) => (detail, None),
+        ConfigError::Number(detail) => (
+            detail,
+            Some(
+                "A reply has the wrong number. A query must see each change acknowledged before it, \
              and each change must get the number of its own configuration.",
-        )
-    } else {
-        Some(
-            "Compare this configuration with the one before it. The request must have its effect \
+            ),
+        ),
+        ConfigError::Content(detail) => (
+            detail,
+            Some(
+                "Compare this configuration with the one before it. The request must have its effect \
              once, also if it is repeated, and no more shards may move than the balance needs.",
-        )
+            ),
+        ),
     }
 }

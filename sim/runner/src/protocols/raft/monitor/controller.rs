@@ -2,7 +2,7 @@
 
 use sim_model::system::controller::{ControllerReply, ControllerRequest};
 use sim_model::system::kv::CallError;
-use sim_oracle::shard::ConfigHistory;
+use sim_oracle::shard::{ConfigError, ConfigHistory};
 use std::collections::BTreeMap;
 
 /// The open requests to the shard controller, and the configurations that it has returned.
@@ -28,7 +28,7 @@ impl ControllerHistory {
         &mut self,
         process: u32,
         result: Option<&Result<ControllerReply, CallError>>,
-    ) -> Result<(), String> {
+    ) -> Result<(), ConfigError> {
         let (Some((ask, floor)), Some(Ok(answer))) = (self.open.remove(&process), result) else {
             return Ok(());
         };
@@ -50,9 +50,9 @@ impl ControllerHistory {
                 | ControllerRequest::SetServers(..),
                 ControllerReply::Invalid,
             ) => Ok(()),
-            (ask, answer) => {
-                Err(format!("client {process} requested: {ask}; the reply does not fit: {answer}"))
-            }
+            (ask, answer) => Err(ConfigError::Content(format!(
+                "client {process} requested: {ask}; the reply does not fit: {answer}"
+            ))),
         }
     }
 }
