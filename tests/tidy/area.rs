@@ -124,7 +124,7 @@ const AREAS: &[Area] = &[
     Area { places: &["lib/protocols/src/"], may_name: &["futures"], ..INSIDE },
     Area { places: &["lib/protocols/"], may_name: ANY_DEPENDENCY, prints: true, ..AROUND },
     // Conversions from text to text. Its module `history` is not the package of that name.
-    Area { places: &["lib/migrate/"], may_name: &["history"], world: World::Pure, ..INSIDE },
+    Area { places: &["lib/migrate/"], may_name: &["history"], ..INSIDE },
     // Histories. This package imports little, because both clients and checkers use it.
     Area { places: &["lib/history/"], may_name: &["history"], ..INSIDE },
     // Timelines. Both the simulator and real nodes make them, so this package knows neither.
@@ -153,6 +153,7 @@ const AREAS: &[Area] = &[
             "sim::campaign",
             "sim::runner",
             "sim::scenario",
+            "sim_model",
         ],
         ..AROUND
     },

@@ -89,7 +89,7 @@ impl<B: KvBackend> RecordingClient<B> {
 /// Describes why a history is not linearizable, or why the check has no verdict. Returns `None` if
 /// the history is linearizable.
 pub fn find_violation(history: &History) -> Option<String> {
-    match sim::check_store(history.into(), lin::Limits::default()) {
+    match sim::check_store(history, lin::Limits::default()) {
         Verdict::Ok => None,
         unknown @ Verdict::Unknown(_) => Some(unknown.to_string()),
         violated => {

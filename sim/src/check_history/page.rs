@@ -66,7 +66,7 @@ fn lanes(
 
 /// The operations and faults of a history, with its verdict.
 pub fn to_timeline(title: &str, history: &History, verdict: &Verdict) -> Timeline {
-    timeline_of(title, history.into(), verdict)
+    timeline_of(title, history, verdict)
 }
 
 pub(crate) fn timeline_of(title: &str, history: &History, verdict: &Verdict) -> Timeline {

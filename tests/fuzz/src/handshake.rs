@@ -1,9 +1,9 @@
 //! Properties of the handshake with a peer that sends arbitrary bytes.
 //!
 //! * If an acceptor or a dialler accepts a peer as a node, the peer has sent exactly what this node
-//!   would send, including the proof of the shared secret. Only two fields can differ: the question,
-//!   which depends on the boots from which the peer has heard, and the byte after the mark
-//!   of the nonce.
+//!   would send, including the proof of the shared secret. Only two fields can differ: the
+//!   question, which depends on the boots from which the peer has heard, and the byte after the
+//!   mark of the nonce.
 //! * Each end sends at most a hello, a verdict, an answer and a proof, and allocates at most
 //!   [`BOUND`] bytes.
 

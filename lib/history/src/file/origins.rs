@@ -121,7 +121,7 @@ fn reply(operation: &Operation) -> Option<(&Reply, u64)> {
 
 fn uses(operation: &Operation, visit: &mut dyn FnMut(&Key, ValueUse)) {
     let key = operation.call.key();
-    match (&operation.call, reply(&operation).map(|(reply, _)| reply)) {
+    match (&operation.call, reply(operation).map(|(reply, _)| reply)) {
         (_, Some(Reply::Value { value, .. } | Reply::CasFailed { value, .. })) => {
             visit(key, ValueUse::Saw(value.clone()));
         }

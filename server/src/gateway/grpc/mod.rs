@@ -1,5 +1,5 @@
-//! gRPC: the service of `server/proto/shardlab/v1/kv.proto`, and the standard services for health and
-//! reflection. It shares the listener, the access rules, the limits and the operations of HTTP.
+//! gRPC: the service of `server/proto/shardlab/v1/kv.proto`, and the standard services for health
+//! and reflection. It shares the listener, the access rules, the limits and the operations of HTTP.
 //!
 //! * `connection`: runs the calls of one connection; `cork`: combines their replies;
 //! * `call`: runs one call; `wire`: its messages, deadline and status code in HTTP/2;

@@ -307,7 +307,7 @@ fn is_relevant(operation: &Operation, written: &WrittenKeys<'_>) -> bool {
     match (&operation.outcome, &operation.call) {
         (Outcome::Fail { .. }, _) => false,
         (Outcome::Unknown, _) => !operation.call.is_read(),
-        (Outcome::Ok { .. }, Call::Scan { .. }) => is_malformed(&operation, written),
+        (Outcome::Ok { .. }, Call::Scan { .. }) => is_malformed(operation, written),
         (Outcome::Ok { .. }, _) => true,
     }
 }

@@ -81,9 +81,7 @@ mod tests {
         }
 
         fn options(&self) -> SystemOptions {
-            let mut options = SystemOptions::default();
-            options.file_system = self.0;
-            options
+            SystemOptions { file_system: self.0, ..SystemOptions::default() }
         }
 
         fn check_plan(&self, _: &Plan) -> Result<(), String> {

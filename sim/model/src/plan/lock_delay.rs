@@ -57,7 +57,7 @@ impl LockDelay {
 }
 
 #[test]
-fn a_delay_must_be_possible_and_no_plan_can_hold_it() {
+fn a_delay_must_be_possible() {
     let file = |one_in: u32, at_most: &str| {
         format!(
             r#"{{"format": 4, "suite": "3A", "scenario": "a", "seed": 0, "schedule": 0, "servers": 3,
@@ -69,5 +69,5 @@ fn a_delay_must_be_possible_and_no_plan_can_hold_it() {
     let error = |text: String| Plan::from_json(&text).unwrap_err().to_string();
     assert!(error(file(0, "1s")).contains("at least 1"));
     assert!(error(file(1, "2s")).contains("must be at most 1s"));
-    assert!(error(file(1, "1s")).contains("cannot hold this key"));
+    assert_eq!(Plan::from_json(&file(1, "1s")).unwrap().lock_delays.len(), 1);
 }

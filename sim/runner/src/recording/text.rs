@@ -155,7 +155,7 @@ pub(super) fn client(report: &ClientReport) -> String {
         }
         ClientReport::StaleRead { call, reply, .. } => {
             let result = Ok(reply.answer.clone());
-            let call = describe_call(&call.clone().into());
+            let call = describe_call(&call.clone());
             let result = OperationResult::of(Some(&result));
             format!("accepts a stale reply to {call}: {result}")
         }

@@ -61,7 +61,7 @@ impl Observations {
                 self.stale_reads += usize::from(is_stale(history, operation));
             }
         }
-        let verdict = check_store(history.into(), Limits::default());
+        let verdict = check_store(history, Limits::default());
         // A small limit, because the table has no column for the search for a sequential order.
         let levels = check_levels(history, &verdict, Limits { memory: 1 << 20 });
         self.runs += 1;

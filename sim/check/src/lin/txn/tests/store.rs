@@ -68,7 +68,7 @@ impl PlainStore {
         let (mut results, mut skipped) = (Vec::new(), 0..0);
         for (nth, op) in txn.ops.iter().enumerate() {
             let mut result = self.run(&TxnOp { kind: OpKind::Read, ..op.clone() });
-            result.status = match TxnOp::from(op.clone()).kind {
+            result.status = match op.clone().kind {
                 _ if skipped.contains(&nth) => OpStatus::ConditionFailed,
                 OpKind::Require { test, next } if !self.meets(&op.key, &test) => {
                     skipped = nth..nth + 1 + next as usize;

@@ -311,9 +311,7 @@ impl Worker {
                 let client = self.client.number;
                 self.client.lab.report(&ClientReport::StaleRead { client, call, reply });
             }
-            Some(Err(error)) => {
-                self.client.failed(describe_call(&call.into()), false, error, deadline)
-            }
+            Some(Err(error)) => self.client.failed(describe_call(&call), false, error, deadline),
             None => {}
         }
         true

@@ -47,7 +47,7 @@ impl RaftMonitor {
         let LogPosition { group: number, .. } = group.log_position(index);
         let Some(kv) = self.ledger.system.as_kv() else { return };
         let call = if is_query {
-            kv.decode_query(number, request).map(Call::from)
+            kv.decode_query(number, request)
         } else {
             kv.decode_calls(number, request).pop().map(|entry| entry.call)
         };
