@@ -55,7 +55,7 @@ pub use sim_scenarios::{Episode, FaultDraw, FaultKind, FaultProfile, SystemShape
 pub mod lin {
     pub use sim_check::lin::{
         Counterexample, Decision, Execution, Kv, Limits, Model, NEVER, Register, Search,
-        SearchResult, Spec, Timed, Verdict, check, check_as, check_watched, check_with_hints, sort,
+        SearchResult, Spec, Timed, Verdict, check, check_watched, check_with_hints, sort,
     };
 }
 

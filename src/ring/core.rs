@@ -224,13 +224,6 @@ impl RingNode {
         self.next_round.min(self.next_retry)
     }
 
-    /// Records that can replace the log, including all records of [`RingNode::ready`] so far.
-    pub fn all_records(&self) -> Vec<StoreRecord> {
-        let puts =
-            self.objects().map(|(key, object)| StoreRecord::Put(key.clone(), object.clone()));
-        puts.chain([StoreRecord::Members(self.view.table().clone())]).collect()
-    }
-
     /// The members, as this node knows them.
     pub fn view(&self) -> &RingView {
         &self.view

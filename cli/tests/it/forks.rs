@@ -18,7 +18,9 @@ pub fn swarms() -> impl Iterator<Item = (Suite, Plan)> {
 }
 
 fn forked(suite: &Suite, plan: &Plan, fork: Fork, redraws_plan: bool) -> RunReport {
-    let (system, plan, fork) = (suite.system.clone(), plan.clone(), RunFork { fork, redraws_plan });
+    let system = suite.system.clone();
+    let plan = plan.clone();
+    let fork = RunFork { fork, redraws_plan };
     std::thread::spawn(move || run_fork_here(&system, &plan, Record::Everything, Some(fork)))
         .join()
         .unwrap()

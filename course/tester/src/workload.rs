@@ -58,14 +58,6 @@ pub enum KeyOp {
 }
 
 impl KeyOp {
-    /// Checks that each operation of a plan is a valid `KeyOp`.
-    ///
-    /// # Errors
-    /// The first operation that is not.
-    pub fn check_all(plan: &Plan) -> Result<(), String> {
-        ops_of::<KeyOp>(plan)?.iter().try_for_each(KeyOp::check)
-    }
-
     /// Checks the size of the value.
     ///
     /// # Errors

@@ -78,7 +78,8 @@ impl TxnOp {
             }
             _ => return None,
         };
-        let (condition, kind) = (Precondition::Version(version), OpKind::Prepend(bytes));
+        let condition = Precondition::Version(version);
+        let kind = OpKind::Prepend(bytes);
         Some(TxnOp { key: self.key.clone(), condition, kind, ..*self })
     }
 

@@ -12,7 +12,7 @@ pub mod ring;
 mod saving;
 
 pub use file::{examine, verify};
-pub use restoring::{restore, restore_rest};
+pub use restoring::restore;
 pub use saving::{save, save_available};
 
 use crate::client::ClientError;

@@ -17,18 +17,6 @@ pub async fn restore(client: &Client, path: &Path) -> Result<(), BackupError> {
     restore_keys(client, path, &|_| true).await.map(drop)
 }
 
-/// Like [`restore`], but only for the shards that another backup lacks. Returns the number of keys.
-///
-/// # Errors
-/// As for [`restore`].
-pub async fn restore_rest(
-    client: &Client,
-    path: &Path,
-    partial: &Coverage,
-) -> Result<u64, BackupError> {
-    Ok(restore_shards(client, path, (&partial.missing, partial.summary.shards)).await?.keys)
-}
-
 /// Like [`restore`], but only for the `wanted` ones of this many `shards`. Counts their keys and
 /// bytes.
 ///

@@ -9,9 +9,7 @@ use crate::cluster::scrub;
 use crate::cluster::status::Status;
 use crate::hosts::{host_of, is_loopback_everywhere};
 use labrpc::NodeId;
-use shardlab::rsm::RetryPolicy;
 use shardlab::rsm::storage::ScrubReport;
-use shardlab::shardmaster::ShardConfig;
 use std::time::Duration;
 
 /// Timeout for one status request or membership step.
@@ -119,13 +117,6 @@ impl Client {
     /// is already running, and then starts a new one. Returns `None` if the node stops replying.
     pub async fn scrub(&self, node: NodeId, rate: u64) -> Option<ScrubReport> {
         scrub::run_on(&self.host.env(), node, rate, self.retry_policy.deadline).await
-    }
-
-    /// Like [`Client::configuration`], but returns `None` after `timeout`.
-    pub async fn configuration_within(&self, timeout: Duration) -> Option<ShardConfig> {
-        let mut controller = self.controller();
-        controller.set_retry_policy(RetryPolicy { deadline: timeout, ..self.retry_policy });
-        controller.query(None).await.ok()
     }
 
     /// Returns the status of the leader of a group or of the controller, or `None` if no node

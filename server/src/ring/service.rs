@@ -112,7 +112,8 @@ pub fn ring_exposure(
     file: &RingFile,
     node: &RingNodeEntry,
 ) -> Result<Vec<PortExposure>, NodeError> {
-    let (has_tls, has_secret) = (file.tls.is_some(), file.secret_file.is_some());
+    let has_tls = file.tls.is_some();
+    let has_secret = file.secret_file.is_some();
     let mut ports = vec![PortExposure::of_node_port(resolve(&node.address)?, has_tls, has_secret)];
     if let Some((address, access)) = http_access(file, node)? {
         ports.push(PortExposure { protocol: "HTTP", address, demands: access.credential() });
@@ -266,7 +267,8 @@ async fn start_server(
         }
         recorder.as_ref().inspect(|recorder| recorder.note(describe(&event)));
     });
-    let (name, engine) = (format!("ring {}", file.ring), file.storage.ring_engine());
+    let name = format!("ring {}", file.ring);
+    let engine = file.storage.ring_engine();
     let started = RingServer::start_with(env, &name, config, engine, observer).await;
     let server = started.map_err(|why| NodeError::Halted(format!("{why} (see `ring replace`)")))?;
     server.follow_wall_clock(wall_clock);

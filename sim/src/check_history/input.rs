@@ -101,7 +101,8 @@ fn checker_bytes(file: &HistoryFile) -> usize {
     if let Some(txns) = &file.txns {
         return txns.steps.iter().map(|steps| steps.len().max(2) * ACCESS_BYTES).sum();
     }
-    let (history, operations) = (&file.history, &file.history.operations);
+    let history = &file.history;
+    let operations = &file.history.operations;
     let (mut keys, mut scans) = (Vec::new(), 0);
     for operation in &history.operations {
         match &operation.outcome {

@@ -22,7 +22,9 @@ pub fn check(
     report: &mut HistoryReport,
 ) {
     let FileCheck { name, args, progress, needs_page, .. } = *check;
-    let (history, limits, start) = (&file.history, check.limits(file), Instant::now());
+    let history = &file.history;
+    let limits = check.limits(file);
+    let start = Instant::now();
     let verdict =
         check_watched(history, args.model(), limits, &progress.watch, &mut |is_violated| {
             report.millis = start.elapsed().as_secs_f64() * 1e3;

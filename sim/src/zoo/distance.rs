@@ -42,7 +42,8 @@ fn measure(
     let record = |plan: &Plan| run_plan(&suite.system, plan, Record::Everything).timeline();
     let mut without_bug = plan.clone();
     without_bug.bug = None;
-    let (run, correct) = (record(plan), record(&without_bug));
+    let run = record(plan);
+    let correct = record(&without_bug);
     let explanation = explain(&suite.system, plan, &run, options)?;
     let Some(jump) = explanation.largest_jump().and_then(|it| run.position(it.after.event)) else {
         return Ok(JumpDistance::NoJump);

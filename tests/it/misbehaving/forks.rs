@@ -19,7 +19,8 @@ pub(crate) fn a_fork_that_shares_its_past_ends_as_one_that_repeats_it() {
             RunFork { fork, redraws_plan }
         });
         let repeated = forks.map(|fork| {
-            let (system, plan) = (suite.system.clone(), plan.clone());
+            let system = suite.system.clone();
+            let plan = plan.clone();
             let run = move || run_fork_here(&system, &plan, Record::Nothing, Some(fork));
             Some(judge(&std::thread::spawn(run).join().unwrap()))
         });

@@ -45,7 +45,8 @@ impl LocalCluster {
     /// The host for new nodes. `None` if the cluster is not on this machine alone: a command cannot
     /// know where a node belongs then. The cluster may have nodes that this file lacks.
     pub fn common_host(&self, client: &Client) -> Option<String> {
-        let (known, listed) = (client.nodes(), self.config.nodes.values());
+        let known = client.nodes();
+        let listed = self.config.nodes.values();
         let addresses = listed.map(|it| &it.address).chain(known.iter().map(|it| &it.address));
         hosts::common_host(addresses).map(String::from)
     }

@@ -61,7 +61,8 @@ fn each_partial_backup_restores_the_keys_of_its_shards() {
     let backups = Fixture::all(".partial");
     assert!(!backups.is_empty());
     for fixture in backups {
-        let (mut sandbox, file) = (Sandbox::new("stored-partial"), fixture.file("partial"));
+        let mut sandbox = Sandbox::new("stored-partial");
+        let file = fixture.file("partial");
         let restore = format!("cluster restore {} --replicas 1 --dir data", file.display());
         assert!(sandbox.run_err(&args(&restore)).1.contains("it lacks 2 of 6 shards"));
         sandbox.run_ok(&args(&format!("{restore} --partial")));

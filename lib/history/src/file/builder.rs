@@ -46,7 +46,8 @@ impl HistoryFile {
             result => return result,
         };
         // Another version of the format may be the reason. Only then is a second pass worthwhile.
-        let (mut entries, mut faults) = (entries()?, migrate::history::NamedFaults::default());
+        let mut entries = entries()?;
+        let mut faults = migrate::history::NamedFaults::default();
         while let Some((place, entry)) = entries.next_entry()? {
             version::check(&entry).map_err(|why| place.error(why))?;
             faults

@@ -51,7 +51,8 @@ impl MemcachedConnection {
             match self.reader.next(input, now) {
                 None => return Flow::NeedInput,
                 Some(Work::Key(KeyCommand { op, form, noreply })) => {
-                    let (key, result) = (op.key.clone(), backend.submit(op.into()));
+                    let key = op.key.clone();
+                    let result = backend.submit(op.into());
                     self.queue.push_back(QueuedWork::Submitted { result, key, form, noreply });
                     if bug!(backend, "memcached-replies-reversed") {
                         self.queue.rotate_right(1);

@@ -80,12 +80,6 @@ impl ClientLimits {
         ClientLimits { writes, ..limits }
     }
 
-    /// The limits of HTTP, and likewise of Redis and memcached together, if a node serves both
-    /// kinds. They divide the file descriptors, so that idle Redis clients cannot lock out HTTP.
-    pub fn for_one_of_two(self) -> ClientLimits {
-        self.for_one_of(2)
-    }
-
     /// Likewise for any number of kinds. gRPC is the third.
     pub(crate) fn for_one_of(self, kinds: u64) -> ClientLimits {
         let connections = connection_limit(kinds * SHARE_OF_DESCRIPTORS, MAX_CONNECTIONS);

@@ -108,18 +108,9 @@ pub fn check_store(history: &History, limits: Limits) -> Verdict {
     check(history, &Kv, limits)
 }
 
-/// Like [`check`], for a model that is chosen at run time. `decided` learns whether there is a
-/// violation, before the search for its counterexample.
-pub fn check_as(
-    history: &History,
-    model: ObjectModel,
-    limits: Limits,
-    decided: &mut dyn FnMut(bool),
-) -> Verdict {
-    check_watched(history, model, limits, &SearchWatch::default(), decided)
-}
-
-/// Like [`check_as`], for a caller that shows the progress or limits the time.
+/// Like [`check`], for a model that is chosen at run time, and a caller that shows the progress or
+/// limits the time. `decided` learns whether there is a violation, before the search for its
+/// counterexample.
 pub fn check_watched(
     history: &History,
     model: ObjectModel,

@@ -88,7 +88,8 @@ const CHOSEN: [(u32, SlotAct); 3] =
 
 /// Runs two groups of three servers.
 fn run(steps: &[(u32, SlotAct)], quorum: usize) -> CheckedLog {
-    let (plan, steps) = (Plan::default().with(|it| it.groups = 2), steps.to_vec());
+    let plan = Plan::default().with(|it| it.groups = 2);
+    let steps = steps.to_vec();
     let observer = Box::new(CheckedLog(LogChecker::new(&plan, ScriptedLog { quorum }), Vec::new()));
     let setup =
         Setup { seed: 0, schedule: 0, net: plan.net.clone(), limits: plan.limits, observer };

@@ -13,7 +13,7 @@ use sim_model::checks::Violation;
 use sim_model::checks::signature::Signature;
 use sim_model::plan::Plan;
 use sim_model::system::System;
-use sim_runner::{Record, RunReport, RunSummary};
+use sim_runner::{Record, RunSummary};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -156,11 +156,6 @@ impl Runner {
     /// Ends the progress display.
     pub fn finish_progress(&self) {
         self.progress.finish();
-    }
-
-    /// Whether a run violates the same check as the original plan, for the same cause.
-    pub fn violates_same_check(&self, report: &RunReport) -> bool {
-        self.has_same_cause(report.violation())
     }
 
     fn has_same_cause(&self, violation: Option<&Violation>) -> bool {

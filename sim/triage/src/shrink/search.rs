@@ -127,7 +127,8 @@ impl Search<'_> {
 
     /// Removes elements of a list.
     fn list(&mut self, list: List) {
-        let (len, guard) = (list.len(&self.plan), self.tester.guard());
+        let len = list.len(&self.plan);
+        let guard = self.tester.guard();
         remove_chunks(len, |parts| {
             let nth = self.first(list.name(), parts.len(), |plan, nth| {
                 *plan = list.without(plan, &parts[nth], guard);

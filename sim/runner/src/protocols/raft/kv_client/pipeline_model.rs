@@ -255,7 +255,8 @@ impl ConnectionModel {
     fn exec(&mut self, rest: &mut Unexplained<'_>) -> Result<(), Halt> {
         let guard = |(key, revision)| KeyGuard { key, revision };
         let guards = take(&mut self.watched).into_iter().map(guard).collect();
-        let (txn, aborted) = (Txn { guards, ops: take(&mut self.queued) }, line("*-1"));
+        let txn = Txn { guards, ops: take(&mut self.queued) };
+        let aborted = line("*-1");
         match self.shards_of(&txn).len() {
             _ if take(&mut self.has_failed_watch) => rest.expect(aborted),
             0 => rest.expect(line("*0")),
