@@ -150,7 +150,7 @@ fn regression_plans_pass_and_still_cover_their_situations() {
                 assert!(trace.split_once(first).is_some_and(|it| it.1.contains(second)), "{trace}");
             }
             Proof::HardHistory => {
-                let verdict = sim::check_store((&report.history), Limits { memory: 32 << 20 });
+                let verdict = sim::check_store(&report.history, Limits { memory: 32 << 20 });
                 assert!(matches!(verdict, Verdict::Unknown(_)), "{name}: {verdict}");
             }
             Proof::Bug(..) if !cfg!(feature = "zoo") => {}
