@@ -21,6 +21,7 @@ mod raft;
 pub mod ring;
 #[cfg(feature = "labs")]
 pub mod shard;
+mod stalemate;
 #[cfg(feature = "labs")]
 mod store;
 
@@ -29,13 +30,14 @@ pub use ghost::*;
 pub use marks::{MARKS, Mark, MarkCounts, MarkSet, ServiceMarks, pairs};
 pub use sim_model::checks::{ALWAYS_ENABLED, CheckInfo, FactKind, Needs, Violation, When};
 pub use sim_model::system::ServiceSnapshot;
+pub use stalemate::Stalemate;
 
 #[cfg(feature = "labs")]
 pub use {
     catalog::all_checks,
     groups::Oracles,
     raft::membership_change::check_members_in_use,
-    raft::stalemate::{Stalemate, describe_stalemate},
+    raft::stalemate::describe_stalemate,
     raft::{Oracle, recovery_violation},
     store::expiry::ExpiringKey,
 };

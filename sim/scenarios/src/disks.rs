@@ -21,11 +21,12 @@ const ABOUT: &str =
     "Clients and other programs fill the disks; no server stops, and deletes make room again.";
 
 /// For a key/value store that minds the room on its disks.
-pub const OF_KV: &[Scenario] = &[Scenario::swarm("kv-disk-swarm", ABOUT, kv_swarm)];
+pub(crate) const OF_KV: &[Scenario] = &[Scenario::swarm("kv-disk-swarm", ABOUT, kv_swarm)];
 /// For such a sharded store.
-pub const OF_SHARDS: &[Scenario] = &[Scenario::swarm("shard-disk-swarm", ABOUT, shard_swarm)];
+pub(crate) const OF_SHARDS: &[Scenario] =
+    &[Scenario::swarm("shard-disk-swarm", ABOUT, shard_swarm)];
 /// For such a ring.
-pub const OF_RING: &[Scenario] = &[Scenario::swarm("ring-disk-swarm", ABOUT, ring::swarm)];
+pub(crate) const OF_RING: &[Scenario] = &[Scenario::swarm("ring-disk-swarm", ABOUT, ring::swarm)];
 
 /// In bytes. The margin and the largest value are in the same ratio as on a real node.
 const MARGIN: u64 = 16 << 10;

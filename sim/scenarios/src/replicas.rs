@@ -22,9 +22,9 @@ const ABOUT: &str =
     "Each seed strains one mechanism of a replica; it needs no repair, and nothing is left over.";
 
 /// For a key/value store with the state engines.
-pub const OF_KV: &[Scenario] = &[Scenario::swarm("kv-replica-swarm", ABOUT, kv_swarm)];
+pub(crate) const OF_KV: &[Scenario] = &[Scenario::swarm("kv-replica-swarm", ABOUT, kv_swarm)];
 /// For such a ring.
-pub const OF_RING: &[Scenario] = &[Scenario::swarm("ring-replica-swarm", ABOUT, ring_swarm)];
+pub(crate) const OF_RING: &[Scenario] = &[Scenario::swarm("ring-replica-swarm", ABOUT, ring_swarm)];
 
 /// What a story is about, and the function that adds it to a plan.
 type ReplicaStory = (&'static str, fn(&mut PlanBuilder, &mut Plan));

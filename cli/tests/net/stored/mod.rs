@@ -1,7 +1,7 @@
 //! The clusters, backups and rings in `tests/stored`, which the releases have written.
 
 mod engine;
-pub mod fixture;
+pub(crate) mod fixture;
 mod interrupted;
 mod missing_nodes;
 mod newer;

@@ -59,7 +59,7 @@ struct PageFile {
 }
 
 impl Pages {
-    pub fn open(file: Box<dyn BlockingFile>, name: &str) -> Result<Pages, EngineError> {
+    pub(crate) fn open(file: Box<dyn BlockingFile>, name: &str) -> Result<Pages, EngineError> {
         let invalid =
             || EngineError::Damaged { file: name.into(), detail: "its header is invalid".into() };
         let header = Mutex::new(read_header(&*file).ok_or_else(invalid)?);
@@ -68,13 +68,13 @@ impl Pages {
         Ok(Pages(Arc::new(PageFile { file, name: name.into(), header, written, health })))
     }
 
-    pub fn health(&self) -> Arc<Health> {
+    pub(crate) fn health(&self) -> Arc<Health> {
         self.0.health.clone()
     }
 
     /// Records corruption. Returns the first failure, which may be another: `redb` does not return
     /// the cause of a failure reliably.
-    pub fn damaged(&self, detail: impl fmt::Display) -> EngineError {
+    pub(crate) fn damaged(&self, detail: impl fmt::Display) -> EngineError {
         let file = self.0.name.clone();
         self.0.health.fail(EngineError::Damaged { file, detail: detail.to_string() })
     }

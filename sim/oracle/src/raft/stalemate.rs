@@ -2,19 +2,11 @@
 //!
 //! Many causes end in the same timeout. These words tell their failures apart.
 
+use crate::Stalemate;
 use crate::ghost::{GhostServer, GhostState, Memory};
 use labrpc::sim::NodeSet;
 use labrpc::{Index, NodeId, Role, Term};
 use sim_model::system::QuorumFor;
-
-/// What the state of the servers says about a timeout.
-#[derive(Default)]
-pub struct Stalemate {
-    /// A clause that names its shape, if it is a known one.
-    pub shape: Option<String>,
-    /// An indented line for each running server, each after a line break.
-    pub servers: String,
-}
 
 /// `reach` returns the running servers with which a server can exchange messages, itself included.
 pub fn describe_stalemate(known: &GhostState, reach: &dyn Fn(NodeId) -> NodeSet) -> Stalemate {

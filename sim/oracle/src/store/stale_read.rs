@@ -88,7 +88,7 @@ mod tests {
         let mut replies = ReplyMatchesLog::new(1, limits, Box::new(|_| None));
         for (index, value) in [(1, "a"), (2, "b")] {
             let call = Call::Put { key: "k".into(), value: value.into() };
-            let operation = LoggedOperation { id: [1, index], call: call, has_receipt: false };
+            let operation = LoggedOperation { id: [1, index], call, has_receipt: false };
             assert_eq!(
                 replies.operation_executed(Default::default(), place(index), &operation),
                 Ok(())

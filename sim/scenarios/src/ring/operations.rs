@@ -16,7 +16,7 @@ use sim_model::system::ring::{RANGES, RingKnobs, RingQuorums};
 use sim_model::{MoveFailure, Operator, OperatorCommand, Procedure, RingProcedure};
 
 /// For a ring that has the procedures. A `Plan` cannot hold these runs.
-pub const SCENARIOS: &[Scenario] = &[Scenario::swarm(
+pub(crate) const SCENARIOS: &[Scenario] = &[Scenario::swarm(
     "ring-operations-swarm",
     "Operators move, replace, remove, back up and restore under faults; each command does what it says.",
     swarm,

@@ -16,7 +16,7 @@ use sim_model::plan::{
 use sim_model::{ClusterProcedure, Operator, OperatorCommand, Procedure};
 
 /// For a store that has the procedures. A `Plan` cannot hold these runs.
-pub const SCENARIOS: &[Scenario] = &[Scenario::swarm(
+pub(crate) const SCENARIOS: &[Scenario] = &[Scenario::swarm(
     "operations-swarm",
     "Operators move shards, change members, back up and watch under faults; each command does what it says.",
     swarm,

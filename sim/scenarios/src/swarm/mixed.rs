@@ -19,13 +19,14 @@ const ABOUT: &str =
     "A plan of another swarm also gets rare decisions, small limits, full disks or operators.";
 
 /// For this repository's key/value store.
-pub const OF_KV: &[Scenario] = &[Scenario::swarm("kv-mixed-swarm", ABOUT, |builder| {
+pub(crate) const OF_KV: &[Scenario] = &[Scenario::swarm("kv-mixed-swarm", ABOUT, |builder| {
     mix(builder, KV_SWARMS[0], replicas::OF_KV[0])
 })];
 /// For this repository's sharded store.
-pub const OF_SHARDS: &[Scenario] = &[Scenario::swarm("shard-mixed-swarm", ABOUT, |builder| {
-    mix(builder, SHARD_SWARMS[0], shard::operations::SCENARIOS[0])
-})];
+pub(crate) const OF_SHARDS: &[Scenario] =
+    &[Scenario::swarm("shard-mixed-swarm", ABOUT, |builder| {
+        mix(builder, SHARD_SWARMS[0], shard::operations::SCENARIOS[0])
+    })];
 
 /// The free space that a server keeps, in bytes. It is large beside the data of a run.
 const MARGIN: u64 = 256 << 10;

@@ -47,7 +47,7 @@ impl Referee for RunReferee {
     }
 
     fn invoked(&self, client: u32, call: Call) {
-        self.lab.report(&ClientReport::Invoked { process: client, call: call });
+        self.lab.report(&ClientReport::Invoked { process: client, call });
     }
 
     fn returned(&self, client: u32, result: Result<Reply, CallError>) {
