@@ -15,7 +15,7 @@ use std::time::Duration;
 const SEEDS: u64 = 50;
 /// Targeted scenarios whose crash point is reached only with the planted bug.
 const ONLY_WITH_THE_BUG: [&str; 1] = ["crash-while-the-log-is-rewritten"];
-/// The limit of a run: see [`run_or_stop`](crate::campaign::run_or_stop).
+/// The limit of a run: see [`run_or_stop`].
 const HANG_AFTER: Duration = Duration::from_secs(60);
 
 /// The seeds that `SHARDLAB_SEEDS` selects, or else 0 to 49.

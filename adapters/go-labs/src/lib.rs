@@ -56,7 +56,7 @@ pub fn select(directory: &Path) -> Result<Vec<Suite>, String> {
     Ok(suites)
 }
 
-/// Like [`select`](crate::select), with all labs and with delays at locks. Builds nothing: a
+/// Like [`select`], with all labs and with delays at locks. Builds nothing: a
 /// suite runs only after `UserProgram::build`.
 ///
 /// # Errors

@@ -91,6 +91,9 @@ pub struct Violation {
 }
 
 /// The facts that tell the violations of one check apart. Each is absent unless it is known.
+///
+/// A verdict must depend on these, and never on the words of the message. A report may still search
+/// the message for the nodes and keys to show, because users' own checks give it nothing else.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]

@@ -162,7 +162,7 @@ impl Runner {
         violation.is_some_and(|it| Signature::has_same_cause(&self.violation, it))
     }
 
-    /// Whether [`MOST_HUNG`] runs have hung or crashed, which ends the search.
+    /// Whether so many runs have hung or crashed that the search ends.
     pub fn has_lost_many_runs(&self) -> bool {
         self.hung.load(Ordering::Relaxed) >= MOST_HUNG
     }
