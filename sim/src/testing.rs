@@ -40,9 +40,9 @@ pub fn seeds_or(default: u64) -> std::ops::Range<u64> {
 /// Executes a run.
 ///
 /// # Panics
-/// With the last events, if the run hangs: see [`run_or_stop`](crate::campaign::run_or_stop). If
-/// other tests cannot go on after that, for example after endless allocation, the report ends the
-/// process. So does a stack overflow; `replay` then shows the last events of its seed.
+/// With the last events, if the run hangs: see [`run_or_stop`]. If other tests cannot go on after
+/// that, for example after endless allocation, the report ends the process. So does a stack
+/// overflow; `replay` then shows the last events of its seed.
 pub fn execute_plan(system: &System, plan: &Plan, record: Record) -> RunReport {
     run_or_stop(system, plan, record, HANG_AFTER).unwrap_or_else(|stuck| {
         let commands = RunCommands::of_job(&program(), &Job::of(plan));
