@@ -42,8 +42,9 @@ impl Backend for ObservedBackend {
     }
 
     fn submit(&self, txn: Txn) -> TxnFuture {
-        let [op] = &txn.ops[..] else { panic!("{txn:?} has not exactly one operation") };
-        self.ops.lock().unwrap().push(op.clone());
+        let op = &txn.ops[0];
+        assert!(txn.ops.iter().all(|other| other.key == op.key), "{txn:?} has several keys");
+        self.ops.lock().unwrap().extend(txn.ops.iter().cloned());
         let in_progress = self.in_progress.clone();
         self.most_in_progress.fetch_max(in_progress.fetch_add(1, SeqCst) + 1, SeqCst);
         let result = match &op.key[..] {
