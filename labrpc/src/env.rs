@@ -201,6 +201,18 @@ impl Env {
         }
     }
 
+    /// The time since 1970 by the node's wall clock. Unlike [`Env::now`], it is comparable between
+    /// boots and nodes, but it may be wrong or step back. A simulated one is exact, apart from the
+    /// jumps that the setting `wall_clock_steps` directs at it.
+    pub fn wall_time(&self) -> Duration {
+        match &self.backend {
+            #[cfg(feature = "sim")]
+            Backend::Sim(env) => env.wall_time(),
+            #[cfg(feature = "net")]
+            Backend::Net(_) => std::time::UNIX_EPOCH.elapsed().unwrap_or_default(),
+        }
+    }
+
     /// How many nanoseconds faults have moved the node's wall clock without moving [`Env::now`].
     #[cfg(feature = "sim")]
     pub fn wall_clock_offset(&self) -> i64 {

@@ -113,7 +113,7 @@ settings! {
     CONFIG_INTERVAL = "config_interval", 1..=64,
         "the controller keeps one of this many configurations in full";
     RECEIPTS = "receipts", 1..=1 << 13,
-        "receipts that a shard keeps; a later repetition executes again";
+        "receipts that a shard keeps; a later retry has an unknown outcome";
     SHARD_WINDOW = "shard_window", 1..=8,
         "pieces of shards in flight from one group";
     SHARD_DELETIONS = "shard_deletions", 1..=4,
@@ -192,10 +192,14 @@ settings! {
         "share of the writes that grow a checkpoint and find the disk full for a moment, in ppm";
     WRITES_TEAR_EARLY = "writes_tear_early", 0..=1,
         "1: a torn write keeps less than 48 bytes, and so ends within a header";
+    REUSED_NUMBER = "reused_number", 2..=64,
+        "an operator who joins the servers of the last group gives them this group's number";
     STEADY_CLIENT = "steady_client", 1..=64,
         "each operation of this client must succeed";
     STRICT_CHECKS = "strict_checks", 0..=1,
         "1: the run has the strict ending, and checks the bounds of queues and the rule for reads";
+    PUNCTUAL_EXPIRY = "punctual_expiry", 0..=1,
+        "1: no reply shows a key more than a second after its TTL has ended, even after a downtime";
     EXPECT_REST = "expect_rest", 0..=1,
         "1: after the final phase, each server must empty its queues and keep one file of each kind";
     REPAIR_NEEDS_DAMAGE = "repair_needs_damage", 0..=1,

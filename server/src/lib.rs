@@ -17,6 +17,7 @@
 //! | [`processes`] | starts, stops and finds node processes on this machine |
 //! | [`hosts`] | which machine an address belongs to |
 //! | [`names`] | puts the operator's names of nodes into logs and errors |
+//! | [`log_queue`] | writes the log of a node without ever making the node wait |
 //! | [`metrics`] | the metrics of a node, for Prometheus |
 //! | [`mod@bench`] | the load test |
 //! | [`backup`] | saves the keys of a running cluster, and restores them |
@@ -47,6 +48,7 @@ pub mod gateway;
 pub mod hosts;
 pub mod inspection;
 pub mod key_text;
+pub mod log_queue;
 pub mod metrics;
 mod migrate;
 pub mod node;
@@ -55,13 +57,14 @@ pub mod ring;
 mod runtime;
 mod stop;
 
-pub use backup::file::examine_complete;
+pub use backup::file::{examine_complete, protection_of_backup};
 pub use backup::neighbors::fullest_neighbor;
 pub use backup::recovering::{StoppedServers, save_survivors};
 pub use backup::restoring::{inventory, restore_shards};
 pub use client::disks::{disk_problems, explain_refusal, urgent_disk_problems};
 pub use client::report::ClusterReport;
 pub use cluster::certificate_authority::provide_certificate;
+pub use cluster::disks::ask_for_disk_problems;
 pub use cluster::room::{NodeRooms, ask_for_rooms};
 pub use kvapi::NO_ROOM;
 pub use node::exposure::PortExposure;
@@ -85,7 +88,7 @@ pub use cluster::status::{
     status_to_json, status_to_json_with, table, table_with,
 };
 pub use cluster::storage_config::{Engine, StorageConfig};
-pub use files::{ConfigError, DataDirError};
+pub use files::{ConfigError, DataDirError, Protection};
 pub use history::json_text;
 pub use labrpc::net::TlsFiles;
 pub use migrate::upgrade;

@@ -9,6 +9,7 @@ use std::fs::OpenOptions;
 use std::io;
 use std::net::TcpListener;
 use std::ops::RangeInclusive;
+use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -34,7 +35,7 @@ pub fn start(program: &Path, config_file: &Path, node: &NodeConfig) -> io::Resul
 /// Like [`start`], for any command that runs the node with this data directory.
 pub fn start_in(dir: &Path, mut command: Command) -> io::Result<Child> {
     create_dir_durably(dir)?;
-    let log = OpenOptions::new().create(true).append(true).open(dir.join("log"))?;
+    let log = OpenOptions::new().create(true).append(true).mode(0o600).open(dir.join("log"))?;
     command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).process_group(0).spawn()
 }
 

@@ -6,6 +6,7 @@
 
 mod commands;
 mod damage;
+mod defaults;
 mod limits;
 mod links;
 mod operations;
@@ -41,6 +42,7 @@ const TABLE: &[&[BugRow]] = &[
     pipelines::ROWS,
     room::ROWS,
     procedures::ROWS,
+    defaults::ROWS,
 ];
 
 /// A mistake that can be planted in the labs. It has an effect only with the feature `zoo`.

@@ -5,11 +5,13 @@ use super::role::NodeRole;
 use super::status::{GroupView, ServerReport};
 use crate::procedure::ProcedureError;
 use crate::raft::EntryId;
+use crate::rsm::wall_clock::WallTime;
 use crate::rsm::{Failure, RetryPolicy, SharedServers};
 use crate::shardkv::GroupSettings;
 use crate::shardmaster::{GroupId, MasterClerk, Refusal, ShardConfig};
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, Either, select};
 use labrpc::{Env, NodeId};
+use std::pin::pin;
 use std::time::Duration;
 
 /// Timeout for one status request or membership step.
@@ -97,16 +99,32 @@ pub enum ClusterError {
          start the servers first (see `cluster status`)"
     )]
     NoMajority { group: GroupId, running: usize, servers: usize },
+    #[error(
+        "cannot join {0}: an earlier group with other servers had this number; give the new servers \
+         an unused one"
+    )]
+    NumberTaken(GroupId),
+    #[error(
+        "cannot join {0}: its servers have not completed its earlier leave; wait for that (see \
+         `cluster status`) or, if they have lost their data, give them an unused number"
+    )]
+    StillLeaving(GroupId),
+    #[error("the controller does not tell the time, which TTLs need: start or upgrade its servers")]
+    NoTime,
     #[error(transparent)]
     Refused(#[from] Refusal),
 }
 
 impl From<ClusterError> for ProcedureError {
     fn from(error: ClusterError) -> ProcedureError {
-        use ClusterError::{Membership, NoMajority, NoOwner, ReadTimeout, Refused, Write};
+        use ClusterError::*;
         match error {
-            Refused(_) | NoOwner | NoMajority { .. } => ProcedureError::Refused(error.to_string()),
-            ReadTimeout | Write(_) | Membership(_) => ProcedureError::Unfinished(error.to_string()),
+            Refused(_) | NoOwner | NoMajority { .. } | NumberTaken(_) | StillLeaving(_) => {
+                ProcedureError::Refused(error.to_string())
+            }
+            ReadTimeout | Write(_) | Membership(_) | NoTime => {
+                ProcedureError::Unfinished(error.to_string())
+            }
         }
     }
 }
@@ -155,6 +173,15 @@ impl ClusterProcedures<'_> {
             });
             controller.query(None).await.is_ok_and(|config| config.groups.is_empty())
         })
+    }
+
+    /// The time by the wall clocks of a majority of these servers. `None` if they do not tell it.
+    pub(super) async fn wall_time(&self, servers: Vec<NodeId>) -> Option<WallTime> {
+        let timeout = self.env().sleep(self.retry_policy().deadline);
+        match select(pin!(WallTime::of_majority(self.env(), servers)), timeout).await {
+            Either::Left((time, _)) => time,
+            Either::Right(_) => None,
+        }
     }
 
     pub(super) async fn statuses(&self, timeout: Duration) -> Vec<ServerReport> {

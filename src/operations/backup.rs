@@ -11,6 +11,7 @@ use crate::raft::EntryId;
 use crate::rsm::download::Download;
 use crate::rsm::{Replica, ServiceClerk};
 use crate::shardkv::machine::ShardKv;
+use crate::shardkv::shard::Shard;
 use crate::shardkv::{self, GroupQuery, GroupSettings};
 use crate::shardmaster::{GroupId, ShardConfig, ShardId, shard_of};
 use bytes::Bytes;
@@ -34,9 +35,27 @@ pub struct SavedKey {
     pub flags: u32,
     /// The time to live that was left.
     pub ttl_millis: Option<u64>,
+    /// The latest time at which that much was left, in microseconds since 1970. If it is unknown,
+    /// the TTL begins with the restore.
+    pub as_of: Option<u64>,
 }
 
 impl SavedKey {
+    /// `now` is for a TTL that no stamped tick has started.
+    pub(super) fn new(key: Bytes, stored: StoredKey, shard: &Shard, now: Option<u64>) -> SavedKey {
+        let StoredKey { value, flags, ttl_millis, is_running } = stored;
+        let as_of = ttl_millis.and(shard.stamp().filter(|_| is_running).or(now));
+        SavedKey { key, value, flags, ttl_millis, as_of }
+    }
+
+    /// Deducts the time until `now` from the TTL. Returns false if the key has expired.
+    pub(super) fn age(&mut self, now: u64) -> bool {
+        let Some((left, as_of)) = self.ttl_millis.zip(self.as_of) else { return true };
+        let left = left.saturating_sub(now.saturating_sub(as_of) / 1_000);
+        self.ttl_millis = Some(left);
+        left > 0
+    }
+
     pub fn size(&self) -> usize {
         self.key.len() + self.value.len()
     }
@@ -230,7 +249,8 @@ impl SavedGroup<'_> {
         }
         let index =
             if bug!(in client.env().tuning(), BackupFromAnyCheckpoint) { Index(0) } else { index };
-        let mut download = Download::new(client.env(), servers, index, patience);
+        let mut download = Download::new(client.env(), servers.clone(), index, patience);
+        let mut now = None;
         let start = writer.position();
         let mut decoder = Decoder::default();
         let mut state = None;
@@ -240,6 +260,7 @@ impl SavedGroup<'_> {
             if chunk.offset == 0 {
                 writer.discard_after(start).map_err(SaveError::Sink)?;
                 decoder = Decoder::default();
+                now = client.wall_time(servers.clone()).await.map(|time| time.latest);
             }
             let mut keys = Vec::new();
             let decoded = decoder.push(&chunk.data, |item| {
@@ -252,7 +273,11 @@ impl SavedGroup<'_> {
                         )?)
                     }
                     Item::Row(table, key, row) => {
-                        keys.extend(state.as_ref().ok_or(Malformed)?.decode(table, key, row)?);
+                        keys.extend(state.as_ref().ok_or(Malformed)?.decode(
+                            table,
+                            (key, row),
+                            now,
+                        )?);
                     }
                 }
                 Ok(())
@@ -300,16 +325,15 @@ impl GroupState {
     fn decode(
         &self,
         table: TableId,
-        key: &[u8],
-        row: &[u8],
+        (key, row): (&[u8], &[u8]),
+        now: Option<u64>,
     ) -> Result<Option<SavedKey>, Malformed> {
         let group = self.replica.machine();
         let shard = shard_of(key, group.current().shards.len() as u32);
         let Some(owned) = group.shard(shard).filter(|_| self.shards.contains(&shard)) else {
             return Ok(None);
         };
-        Ok(owned.kv.decode_row(table, row)?.map(|StoredKey { value, flags, ttl_millis }| {
-            SavedKey { key: Bytes::copy_from_slice(key), value, flags, ttl_millis }
-        }))
+        let stored = owned.kv.decode_row(table, row)?;
+        Ok(stored.map(|it| SavedKey::new(Bytes::copy_from_slice(key), it, owned, now)))
     }
 }

@@ -4,10 +4,12 @@ use super::access::{ClusterError, ClusterProcedures};
 use super::backup::SavedKey;
 use crate::bugs::bug;
 use crate::rsm::Failure;
+use crate::rsm::wall_clock::OwnTime;
 use crate::shardkv::Clerk;
 use crate::shardmaster::{ShardId, shard_of};
+use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
-use kvapi::{OpKind, Ttl, Txn, TxnOp};
+use kvapi::{OpKind, Ttl, Txn, TxnOp, TxnReply};
 use labrpc::{Env, lock};
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -57,29 +59,72 @@ impl ClusterProcedures<'_> {
     }
 
     /// `cluster restore`. Each part fits into one transaction. The cluster may have another number
-    /// of shards than the backup.
+    /// of shards than the backup. Returns the number of keys that have expired since the backup.
     pub async fn restore<E>(
         &self,
         parts: impl Iterator<Item = Result<Vec<SavedKey>, E>>,
         to_error: fn(ClusterError) -> E,
-    ) -> Result<(), E> {
+    ) -> Result<u64, E> {
         let config = self.configuration().await.map_err(to_error)?;
+        let began = self.wall_time(self.0.controller_servers().list().to_vec()).await;
+        let began = began.ok_or(ClusterError::NoTime);
+        let began = &began;
+        let expiring = &Mutex::new(BTreeMap::new());
         // Each clerk has a session, so the parts take turns with a few clerks.
         let config = &config;
         let idle = &Mutex::new(Vec::new());
         let writes = stream::iter(parts).map(|keys| async move {
-            let keys = keys?;
+            let mut keys = keys?;
+            let count = keys.len();
+            if keys.iter().any(|saved| saved.as_of.is_some()) {
+                let now = began.clone().map_err(to_error)?.at(OwnTime::now(&self.env())).earliest;
+                keys.retain_mut(|saved| saved.age(now));
+            }
+            let expired = (count - keys.len()) as u64;
+            let shards = config.shards.len() as u32;
+            let with_ttl = keys.iter().filter(|saved| saved.ttl_millis.is_some());
+            let last: Vec<_> =
+                with_ttl.map(|it| (shard_of(&it.key, shards), it.key.clone())).collect();
             if config.groups.is_empty() {
                 return Err(to_error(ClusterError::NoOwner));
             }
             let mut clerk = lock(idle).pop().unwrap_or_else(|| self.clerk());
-            write_keys(&self.env(), &mut clerk, config.shards.len() as u32, keys)
-                .await
-                .map_err(to_error)?;
+            write_keys(&self.env(), &mut clerk, shards, keys).await.map_err(to_error)?;
             lock(idle).push(clerk);
-            Ok(())
+            lock(expiring).extend(last);
+            Ok(expired)
         });
-        writes.buffer_unordered(CONCURRENCY).try_collect().await
+        let sum = |sum, expired| std::future::ready(Ok(sum + expired));
+        let expired = writes.buffer_unordered(CONCURRENCY).try_fold(0, sum).await?;
+        let last_keys = std::mem::take(&mut *lock(expiring));
+        self.wait_for_ticks(last_keys.into_values()).await.map_err(to_error)?;
+        Ok(expired)
+    }
+
+    /// Waits until the TTL of each of these keys runs. That begins with a tick, and the cluster may
+    /// stop right after a restore.
+    async fn wait_for_ticks(&self, keys: impl Iterator<Item = Bytes>) -> Result<(), ClusterError> {
+        let mut clerk = self.clerk();
+        let mut ttl_of = async |key: &Bytes| {
+            let read = TxnOp::new(key.clone(), OpKind::Read);
+            let (_, replies) = clerk.transact(vec![read.into()]).await?;
+            let [TxnReply::Committed(results)] = &replies[..] else { return Err(Failure::Unknown) };
+            Ok(results.first().and_then(|it| it.before?.ttl_millis))
+        };
+        let mut first = Vec::new();
+        for key in keys {
+            first.push((ttl_of(&key).await?, key));
+        }
+        let deadline = self.env().now() + self.retry_policy().deadline;
+        for (first, key) in first.into_iter().filter(|(ttl, _)| ttl.is_some()) {
+            while ttl_of(&key).await? == first {
+                if self.env().now() >= deadline {
+                    return Err(ClusterError::ReadTimeout);
+                }
+                self.env().sleep(RECOUNT_INTERVAL).await;
+            }
+        }
+        Ok(())
     }
 }
 
@@ -90,7 +135,7 @@ async fn write_keys(
     keys: Vec<SavedKey>,
 ) -> Result<(), ClusterError> {
     let mut by_shard = BTreeMap::<ShardId, Vec<TxnOp>>::new();
-    for SavedKey { key, value, flags, ttl_millis } in keys {
+    for SavedKey { key, value, flags, ttl_millis, .. } in keys {
         // A time to live of 0 would delete the key at once.
         let ttl = ttl_millis.map_or(Ttl::Never, |millis| Ttl::Millis(millis.max(1)));
         let ops = by_shard.entry(shard_of(&key, shards)).or_default();

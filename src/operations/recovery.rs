@@ -8,19 +8,19 @@
 
 use super::access::{ADMIN_TIMEOUT, ClusterError, ClusterProcedures};
 use super::backup::{BackupSink, SaveError, SavedKey, ShardCollector};
+use super::holdings::{DrainState, Holdings};
 use super::inventory::{CopyDoubt, CopyVersion, Inventory, SavedCopy};
 use super::node::query_server;
 use super::role::NodeRole;
 use super::status::{GroupView, ServerReport};
 use super::survivors::Survivor;
-use crate::kvraft::{Kv, KvAnswer, KvQuery};
-use crate::rsm::{Request, StateMachine};
+use crate::rsm::Request;
 use crate::shardkv::machine::ShardKv;
+use crate::shardkv::shard::Shard;
 use crate::shardkv::{self, GroupAnswer, GroupQuery, GroupStatus};
 use crate::shardmaster::{ConfigNum, GroupId, ShardConfig, ShardId};
 use bytes::Bytes;
 use futures::future::join_all;
-use kvapi::{TxnOp, TxnReply};
 use labrpc::Index;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -79,7 +79,7 @@ impl fmt::Display for LostMajority {
 
 /// The newest copy of a shard that no working group serves.
 struct FoundCopy {
-    kv: Kv,
+    shard: Shard,
     version: CopyVersion,
     group: GroupId,
     /// The first configuration in which the shard may have belonged to another group.
@@ -97,6 +97,19 @@ impl ClusterProcedures<'_> {
         roles.into_iter().map(|role| GroupView::among(&all, role)).collect()
     }
 
+    /// Whether the cluster has no use for these groups: none is a member, and every shard is with
+    /// its owner. Their servers may then be switched off.
+    async fn are_drained(self, roles: &BTreeSet<NodeRole>, views: &[GroupView]) -> bool {
+        if roles.contains(&NodeRole::Controller) {
+            return false;
+        }
+        let Ok(latest) = self.configuration().await else { return false };
+        let servers = Vec::from_iter(views.iter().flat_map(|view| view.servers.iter().cloned()));
+        let holdings = Holdings::of(&servers);
+        let is_drained = |group| holdings.drain_state(group, &latest) == Some(DrainState::Drained);
+        roles.iter().filter_map(|role| role.group()).all(is_drained)
+    }
+
     /// `cluster recover`. Returns `None` and saves nothing if no majority is lost.
     pub async fn recover<S: BackupSink>(
         self,
@@ -106,7 +119,7 @@ impl ClusterProcedures<'_> {
         let views = self.survey().await;
         let lost =
             BTreeSet::from_iter(views.iter().filter(|it| it.lacks_majority()).map(|it| it.role));
-        if lost.is_empty() {
+        if lost.is_empty() || self.are_drained(&lost, &views).await {
             return Ok(None);
         }
         let has_controller = !lost.contains(&NodeRole::Controller);
@@ -147,8 +160,8 @@ impl ClusterProcedures<'_> {
             }));
         }
         let mut history = has_controller.then(BTreeMap::new);
-        for (shard, FoundCopy { kv, version, group, until }) in found {
-            save_keys(sink, &kv).map_err(SaveError::Sink)?;
+        for (shard, FoundCopy { shard: copy, version, group, until }) in found {
+            save_keys(sink, &copy).map_err(SaveError::Sink)?;
             let has_moved =
                 self.may_have_moved((shard, group, until), &statuses, &mut history).await;
             let doubt = if has_moved { CopyDoubt::Moved } else { CopyDoubt::Unconfirmed };
@@ -250,24 +263,17 @@ fn keep_newest(
         if found.get(&shard).is_none_or(|known| known.version < version) {
             let losses = state.frozen().filter(|(it, num, _)| *it == shard && *num > copy.since());
             let until = losses.map(|(_, num, _)| num).min().unwrap_or(state.current().num.next());
-            found.insert(shard, FoundCopy { kv: copy.kv.clone(), version, group, until });
+            found.insert(shard, FoundCopy { shard: copy.clone(), version, group, until });
         }
     }
 }
 
-fn save_keys<S: BackupSink>(sink: &mut S, kv: &Kv) -> Result<(), S::Error> {
-    let mut keys = kv.iter().filter_map(|(key, ..)| saved_key(kv, key)).peekable();
+fn save_keys<S: BackupSink>(sink: &mut S, shard: &Shard) -> Result<(), S::Error> {
+    let saved =
+        |key: Bytes| shard.kv.stored_key(&key).map(|it| SavedKey::new(key, it, shard, None));
+    let mut keys = shard.kv.iter().filter_map(|(key, ..)| saved(key)).peekable();
     while keys.peek().is_some() {
         sink.append(keys.by_ref().take(BATCH_KEYS).collect())?;
     }
     Ok(())
-}
-
-/// `None` if the key has expired.
-fn saved_key(kv: &Kv, key: Bytes) -> Option<SavedKey> {
-    let answer = kv.query(&KvQuery::Batch(vec![TxnOp::get(key.clone()).into()]));
-    let KvAnswer::Batch(mut replies) = answer else { return None };
-    let TxnReply::Committed(mut results) = replies.pop()? else { return None };
-    let (value, info) = results.pop().and_then(|result| result.value.zip(result.before))?;
-    Some(SavedKey { key, value, flags: info.flags, ttl_millis: info.ttl_millis })
 }

@@ -4,7 +4,8 @@ use super::access::{ADMIN_TIMEOUT, ClusterError, ClusterProcedures, STEP_INTERVA
 use super::handover::{HandoverGoal, PendingHandover};
 use super::readiness::OwnerChange;
 use super::role::NodeRole;
-use super::status::GroupView;
+use super::status::{GroupView, ServerState, ServiceStatus};
+use crate::bugs::bug;
 use crate::procedure::ProcedureError;
 use crate::shardmaster::{self, ConfigNum, GroupId, Refusal, ShardConfig, ShardId};
 use futures::future::BoxFuture;
@@ -160,9 +161,53 @@ impl ClusterProcedures<'_> {
         };
         let groups: BTreeMap<GroupId, Vec<NodeId>> =
             groups.iter().map(|&group| (group, servers(group))).collect();
+        for (group, servers) in &groups {
+            self.check_number(*group, servers).await?;
+        }
         // A cluster can get its incarnation only before its first join.
         self.read_incarnation().await?;
         self.configure(shardmaster::MasterCommand::Join { groups }).await
+    }
+
+    /// A group that has left may join again, but new servers must not take its number. They would
+    /// read its old configurations as their own, and wait forever for shards that have long moved
+    /// on.
+    async fn check_number(&self, group: GroupId, servers: &[NodeId]) -> Result<(), ClusterError> {
+        bug!(in self.env().tuning(), GroupNumberReused => return Ok(()));
+        let Some(last) = self.last_configuration_with(group).await? else { return Ok(()) };
+        if !last.groups[&group].iter().any(|server| servers.contains(server)) {
+            return Err(ClusterError::NumberTaken(group));
+        }
+        // Only a group with the old state gets past the configuration in which it has left.
+        let deadline = self.env().now() + MAJORITY_TIMEOUT.min(self.retry_policy().deadline);
+        let has_left = |it: &ServerState| matches!(it.service, Some(ServiceStatus::Group { config, .. }) if config > last.num);
+        while !self.view(NodeRole::Group(group)).await.statuses().any(has_left) {
+            if self.env().now() >= deadline {
+                return Err(ClusterError::StillLeaving(group));
+            }
+            self.env().sleep(STEP_INTERVAL).await;
+        }
+        Ok(())
+    }
+
+    /// `None` if the group has never joined, or is in the latest configuration.
+    async fn last_configuration_with(
+        &self,
+        group: GroupId,
+    ) -> Result<Option<ShardConfig>, ClusterError> {
+        let latest = self.configuration().await?;
+        if latest.groups.contains_key(&group) {
+            return Ok(None);
+        }
+        let mut controller = self.controller();
+        for num in (1..latest.num.0).rev().map(ConfigNum) {
+            let config =
+                controller.query(Some(num)).await.map_err(|_| ClusterError::ReadTimeout)?;
+            if config.groups.contains_key(&group) {
+                return Ok(Some(config));
+            }
+        }
+        Ok(None)
     }
 
     /// Removes a group from the configuration. The remaining groups get its shards.

@@ -402,7 +402,7 @@ impl Raft {
 
     /// Restarts the election timer with a new random timeout (§5.2).
     pub(super) fn reset_election_timer(&mut self) {
-        let (min, max) = self.config.election_timeout;
+        let (min, max) = self.election_timeouts(); // Extension: slow_elections.
         self.volatile.election_deadline = self.now + self.rng.duration_between(min, max);
     }
 

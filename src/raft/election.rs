@@ -2,6 +2,7 @@
 
 use super::bugs::{self, bug};
 use super::core::Raft;
+use super::extensions::slow_disk::DiskCheck;
 use super::message::{Message, RequestVote, RequestVoteReply};
 use super::progress::Progress;
 use super::ready::Promise;
@@ -17,8 +18,8 @@ impl Raft {
     pub(super) fn on_election_timeout(&mut self) {
         self.reset_election_timer();
         self.fail_read_requests(Duration::ZERO); // Extension: reads.
-        // Extension: membership, repair.
-        if !self.may_campaign() || self.waits_for_repair() {
+        // Extension: membership, repair, slow_elections.
+        if !self.may_campaign() || self.waits_for_repair() || self.waits_for_own_disk() {
             // Stop redirecting clients to the old leader, which may be down.
             self.volatile.leader = None;
             return;
@@ -38,6 +39,8 @@ impl Raft {
         self.candidate.votes_received.clear();
         self.candidate.replied.clear();
         self.candidate.by_transfer = by_transfer; // Extension: transfer.
+        // Extension: slow_elections.
+        self.candidate.campaign = Some((self.now, self.candidate.timeout_factor));
         // Like any other vote, the candidate's own counts only once it is durable, so the candidate
         // sends it to itself through the outbox.
         let own_vote = RequestVoteReply { term, granted: true };
@@ -143,6 +146,10 @@ impl Raft {
     pub(super) fn on_request_vote_reply(&mut self, from: NodeId, reply: &RequestVoteReply) {
         // A vote counts only in its own term (Students' Guide: term confusion).
         let is_current = reply.term == self.term() || bug!(self, StaleVoteCounted);
+        // Extension: slow_elections.
+        if is_current {
+            self.time_vote_reply(from);
+        }
         if self.volatile.role != Role::Candidate || !is_current {
             return;
         }
@@ -169,10 +176,12 @@ impl Raft {
         self.set_role(Role::Leader);
         self.volatile.leader = Some(self.config.me);
         self.leader.reads.begin_term(); // Extension: reads.
+        self.disk_check = DiskCheck::default(); // Extension: slow_disk.
         self.reset_progress();
         self.track_members(); // Extension: membership.
-        // Extension: check_quorum.
-        self.leader.check_quorum_deadline = self.now + self.config.election_timeout.0;
+        // Extension: check_quorum, slow_elections. The first replies take as long as the votes did.
+        let campaign = self.end_slow_election();
+        self.leader.check_quorum_deadline = self.now + self.allowance_for(campaign);
         // Extension: stale_reads. The votes count as recent contact with a majority.
         self.learn_commit_index(self.volatile.commit_index, self.now);
         if self.config.noop_on_election {

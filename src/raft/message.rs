@@ -107,7 +107,7 @@ pub enum AppendOutcome {
     /// The follower's durable log matches the leader's up to `match_index`.
     Accepted {
         /// The last entry of *this* request, not of the follower's log. Without entries, the index
-        /// of `prev_log`.
+        /// of `prev_log`, or the last durable entry before it.
         match_index: Index,
     },
     /// The follower's log does not contain `prev_log`.

@@ -316,6 +316,11 @@ impl Outbox {
         self.durable = hard_state;
     }
 
+    /// Whether the disk holds this term and vote.
+    pub fn is_durable(&self, hard_state: HardState) -> bool {
+        self.durable == hard_state
+    }
+
     /// Drops all waiting messages, because their term is over.
     pub fn drop_waiting(&mut self) {
         self.waiting.clear();

@@ -218,6 +218,7 @@ impl Raft {
         }
         // Rules 3 and 4 (§5.3): delete conflicting entries, append new ones.
         let match_index = Index(request.prev_log.index.0 + request.entries.len() as u64);
+        let is_heartbeat = request.entries.is_empty();
         self.append_entries(request.entries);
         self.end_repair_if_complete(); // Extension: repair.
         // Rule 5: advance the commit index, at most to the last entry that this request has
@@ -225,6 +226,11 @@ impl Raft {
         let checked = match_index;
         bug!(self, CommitUnclamped => let checked = self.last_log().index);
         self.commit(request.leader_commit.min(checked));
+        // Not in Figure 2: the reply to a heartbeat confirms only what is already durable. If it
+        // waited for a slow disk, the leader would take this server for dead.
+        let is_prompt = is_heartbeat && !bug!(in self.tuning, HeartbeatWaitsForDisk);
+        let durable = if is_prompt { self.persistent.log.durable() } else { match_index };
+        let match_index = match_index.min(durable);
         self.reply_to_append(from, request.round, AppendOutcome::Accepted { match_index });
     }
 
@@ -239,6 +245,7 @@ impl Raft {
         );
         self.become_follower(term.max(self.term()), Some(leader));
         self.volatile.last_leader_contact = Some(self.now);
+        self.end_slow_election(); // Extension: slow_elections.
         self.reset_election_timer();
         self.repeat_read_requests(leader); // Extension: reads.
     }

@@ -80,6 +80,11 @@ pub struct CandidateState {
     pub retransmit_deadline: Time,
     /// Whether the leader asked for this election (thesis 3.10).
     pub by_transfer: bool,
+    /// When this server's latest campaign began, and `timeout_factor` at that time. `None` if there
+    /// has been a leader since.
+    pub campaign: Option<(Time, u32)>,
+    /// By how much slow replies have lengthened the election timeout.
+    pub timeout_factor: u32,
 }
 
 /// Volatile state on leaders, reinitialized after election.
@@ -137,6 +142,8 @@ impl CandidateState {
             replied: BTreeSet::new(),
             retransmit_deadline: Time::NEVER,
             by_transfer: false,
+            campaign: None,
+            timeout_factor: 1,
         }
     }
 }

@@ -15,7 +15,7 @@ pub struct Quorums {
     /// A write waits for this many durable copies, from 1 to N.
     pub w: usize,
     /// Whether other nodes may replace unreachable homes (§4.6). A read can then miss an
-    /// acknowledged write, even if R + W > N.
+    /// acknowledged write, even if R + W > N. But only homes can report that a key is absent.
     pub sloppy: bool,
 }
 

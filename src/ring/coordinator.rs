@@ -309,7 +309,11 @@ impl RingNode {
             Some(_) => call.quorums.r,
             None => call.quorums.w,
         };
-        if self.is_sloppy(call) {
+        // A stand-in has only what was written while it stood in. So its silence about a key, or an
+        // old tombstone, is no evidence that the key is absent.
+        let finds_nothing = call.read.as_ref().is_some_and(|read| read.merged.values().is_empty());
+        let needs_homes = finds_nothing && !bug!(self, EmptyStandInCounts);
+        if self.is_sloppy(call) && !needs_homes {
             call.answered.len() >= needed
         } else {
             call.homes.has_quorum(&call.answered, needed)

@@ -7,7 +7,7 @@ mod disk;
 mod message_text;
 
 use self::disk::{Comparable, ServiceDisk, SnapshotReader};
-use super::message::{EXPORT, ROOM};
+use super::message::{CLOCK, EXPORT, ROOM};
 use super::{
     Consistency, EngineConfig, EngineKind, Failure, Kinds, Malformed, Observation, Observer, Reads,
     RetryPolicy, Server, ServerConfig, ServiceConfig, Staleness,
@@ -109,13 +109,13 @@ impl<S: LabService> SystemUnderTest for SimAdapter<S> {
     }
 
     fn decode(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<MessageSummary> {
-        let others = [S::CLIENT_KINDS, S::GROUP_KINDS, &[EXPORT, ADMIN, ROOM]];
+        let others = [S::CLIENT_KINDS, S::GROUP_KINDS, &[EXPORT, ADMIN, ROOM, CLOCK]];
         let is_raft = !others.iter().any(|kinds| kinds.contains(&kind));
         if is_raft { ShardlabRaft.decode(kind, direction, body) } else { None }
     }
 
     fn describe(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<String> {
-        message_text::describe(direction, body).filter(|_| ![ADMIN, ROOM].contains(&kind))
+        message_text::describe(direction, body).filter(|_| ![ADMIN, ROOM, CLOCK].contains(&kind))
     }
 
     fn handlers(&self) -> Vec<(Kind, Option<String>)> {

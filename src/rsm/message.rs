@@ -15,6 +15,9 @@ pub const EXPORT: Kind = Kind::new("export");
 /// The kind of an empty request for a server's free disk space.
 pub const ROOM: Kind = Kind::new("room");
 
+/// The kind of an empty request for the time by a server's wall clock.
+pub const CLOCK: Kind = Kind::new("clock");
+
 /// The reply to a command that would add data while a disk is nearly full. The request has no
 /// effect. No [`Response`] begins with this byte.
 pub(crate) const OUT_OF_SPACE: &[u8] = b"\xffno room";

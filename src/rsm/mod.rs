@@ -46,6 +46,7 @@ pub mod servers;
 pub(crate) mod sessions;
 pub mod snapshot_codec;
 pub mod storage;
+pub mod wall_clock;
 
 pub use crate::bugs::Bug;
 pub use clerk::{Failure, RetryPolicy, ServiceClerk};

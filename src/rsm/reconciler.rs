@@ -5,6 +5,7 @@
 //! leader continues the work of the previous one, even after a restart from a snapshot.
 
 use super::machine::StateMachine;
+use crate::raft::Node;
 use labrpc::Term;
 use std::task::Context;
 use std::time::Duration;
@@ -37,4 +38,22 @@ pub trait Reconciler<M: StateMachine>: Send {
     /// Returned commands still wait for room in the log. So the command of a client that has
     /// arrived until now may get an earlier entry.
     fn on_delay(&mut self) {}
+
+    /// Updates a command that has waited, just before it is proposed.
+    fn renew(&mut self, _command: &mut M::Command) {}
+
+    /// Gives the reconciler its server's Raft node, before the first poll.
+    fn attach(&mut self, _node: &Node) {}
+
+    /// Whether [`Reconciler::is_behind`] can ever be true. If so, a new leader counts as one
+    /// only when it has applied all earlier entries.
+    fn can_fall_behind(&self) -> bool {
+        false
+    }
+
+    /// Whether clients would notice that work is overdue. A leader holds their requests back until
+    /// the work is done, and a follower sends them to the leader.
+    fn is_behind(&self, _machine: &M) -> bool {
+        false
+    }
 }

@@ -16,7 +16,8 @@ mod admission;
 mod bugs;
 mod checkpoints;
 mod encoding;
-pub(crate) mod parts;
+pub(crate) mod holding;
+mod parts;
 mod queues;
 mod reads;
 mod reconciling;
@@ -27,19 +28,21 @@ pub use self::parts::{ServerConfig, ServerParts};
 use self::admission::Admission;
 use self::checkpoints::Checkpoints;
 use self::encoding::{encoded, is_sessionless};
+use self::holding::HeldRequests;
 use self::reads::{IndexedReads, Readers};
 use self::reconciling::{BackgroundCommand, Reconciling};
 use super::bugs::bug;
 use super::config::{Reads, ServiceConfig};
 use super::digest;
 use super::machine::StateMachine;
-use super::message::{ROOM, Request, Response};
+use super::message::{CLOCK, ROOM, Request, Response};
 use super::observation::{Observation, Observer};
 use super::pending_replies::{OperationKey, PendingReplies};
 use super::reconciler::Reconciler;
 use super::replica::{LogCommand, Replica, UnknownOperation};
 use super::sessions::{ApplyOutcome, SessionId};
 use super::storage::Storage;
+use super::wall_clock;
 use crate::engine::EngineError;
 use crate::gauge;
 use crate::raft::{
@@ -98,12 +101,14 @@ impl Server {
         parts: ServerParts<M>,
         observer: Option<Observer>,
     ) -> Result<Server, raft::BootError> {
-        let ServerParts { raft, options, service: config, settings, reconciler } = parts;
+        let ServerParts { raft, options, service: config, settings, mut reconciler } = parts;
         let raft = raft::Config { snapshots_are_equal: M::HAS_EQUAL_SNAPSHOTS, ..raft };
         let has_lease = raft.lease.is_some();
+        let has_noops = raft.noop_on_election;
         let knows_members = !raft.membership.voters.is_empty();
         let chunk = raft.chunk;
         let (node, storage, initial) = Storage::boot(&env, (raft, options), config).await?;
+        reconciler.iter_mut().for_each(|reconciler| reconciler.attach(&node));
         let diverted = Diverted::default();
         let driver: Driver<M> = Driver {
             diverted: diverted.clone(),
@@ -123,7 +128,9 @@ impl Server {
             follower_reads: IndexedReads::new(),
             queued_barrier_reads: Vec::new(),
             barrier_in_flight: false,
+            held: HeldRequests::new(),
             has_lease,
+            has_noops,
             has_caught_up: false,
             leader_term: None,
             reconciler,
@@ -191,6 +198,9 @@ struct Driver<M: StateMachine> {
     /// Queries that the next read barrier will include.
     queued_barrier_reads: Readers<M>,
     barrier_in_flight: bool,
+    held: HeldRequests<M>,
+    /// True if each leader begins its term with a no-op.
+    has_noops: bool,
     /// True if leases are enabled. A read may then need no round of heartbeats.
     has_lease: bool,
     /// True if the state includes everything that this server had applied before it started.
@@ -237,6 +247,7 @@ impl<M: StateMachine> Driver<M> {
             // applied before leadership changed.
             self.check_leadership();
             progress |= self.poll_reconciler(context);
+            progress |= self.release_held();
             progress |= self.poll_admission(context);
             if let Err(error) = self.replica.view().check() {
                 return Poll::Ready(error.into());
@@ -265,49 +276,55 @@ impl<M: StateMachine> Driver<M> {
                 handler(request);
                 continue;
             }
-            match labgob::decode(&request.body) {
-                Ok(Request::Export { index, offset }) => self.export(request, index, offset),
-                Ok(_) if settings::NEEDLESS_REFUSALS.happens(&self.env) => self.turn_away(&request),
-                Ok(Request::Register { .. }) if self.replica.has_own_sessions() => {
-                    self.respond(&request, Response::Malformed)
-                }
-                Ok(Request::Register { nonce }) => {
-                    let command = LogCommand::<()>::Register { capacity: self.config.max_sessions };
-                    self.submit(
-                        OperationKey::Register(request.from, nonce),
-                        request,
-                        encoded(&command),
-                    );
-                }
-                Ok(Request::Operate { session, seq, command }) => {
-                    self.submit_command(request, session, seq, command);
-                }
-                Ok(Request::ApplyIdempotent(command)) => self.submit_idempotent(request, command),
-                Ok(Request::Query(query))
-                    if self.replica.machine().is_immutable(&query)
-                        || (bug!(self, LocalRead) || bug!(self, QueryLatestStale))
-                            && self.node.state().1 =>
-                {
-                    self.answer_queries(vec![(request, query)]);
-                }
-                Ok(Request::Query(query)) => match self.config.reads {
-                    Reads::ReadIndex if self.has_too_many_reads() => self.turn_away(&request),
-                    Reads::ReadIndex => self.reads.push(request, query),
-                    Reads::ThroughLog => self.queued_barrier_reads.push((request, query)),
-                },
-                Ok(Request::LocalRead(query)) => self.answer_queries(vec![(request, query)]),
-                Ok(Request::ReplicaQuery { query, consistency }) => {
-                    self.accept_replica_query(request, query, consistency);
-                }
-                Ok(Request::Barrier) => {
-                    self.propose(LogCommand::ReadBarrier, Waiter::Barrier(request));
-                }
-                Err(_) if request.kind == ROOM => self.report_room(&request),
-                Err(_) => self.respond(&request, Response::Malformed),
-            }
+            self.handle(request);
         }
         self.confirm_reads();
         progress
+    }
+
+    fn handle(&mut self, request: labrpc::Request) {
+        match labgob::decode(&request.body) {
+            Ok(Request::Export { index, offset }) => self.export(request, index, offset),
+            Ok(_) if settings::NEEDLESS_REFUSALS.happens(&self.env) => self.turn_away(&request),
+            Ok(Request::Register { .. }) if self.replica.has_own_sessions() => {
+                self.respond(&request, Response::Malformed)
+            }
+            Ok(Request::Register { nonce }) => {
+                let command = LogCommand::<()>::Register { capacity: self.config.max_sessions };
+                self.submit(
+                    OperationKey::Register(request.from, nonce),
+                    request,
+                    encoded(&command),
+                );
+            }
+            Ok(Request::Operate { .. }) if self.is_behind() => self.hold_command(request),
+            Ok(Request::Operate { session, seq, command }) => {
+                self.submit_command(request, session, seq, command);
+            }
+            Ok(Request::ApplyIdempotent(command)) => self.submit_idempotent(request, command),
+            Ok(Request::Query(query))
+                if self.replica.machine().is_immutable(&query)
+                    || (bug!(self, LocalRead) || bug!(self, QueryLatestStale))
+                        && self.node.state().1 =>
+            {
+                self.answer_queries(vec![(request, query)]);
+            }
+            Ok(Request::Query(query)) => match self.config.reads {
+                Reads::ReadIndex if self.has_too_many_reads() => self.turn_away(&request),
+                Reads::ReadIndex => self.reads.push(request, query),
+                Reads::ThroughLog => self.queued_barrier_reads.push((request, query)),
+            },
+            Ok(Request::LocalRead(query)) => self.answer_queries(vec![(request, query)]),
+            Ok(Request::ReplicaQuery { query, consistency }) => {
+                self.accept_replica_query(request, query, consistency);
+            }
+            Ok(Request::Barrier) => {
+                self.propose(LogCommand::ReadBarrier, Waiter::Barrier(request));
+            }
+            Err(_) if request.kind == ROOM => self.report_room(&request),
+            Err(_) if request.kind == CLOCK => wall_clock::report(&self.env, &request),
+            Err(_) => self.respond(&request, Response::Malformed),
+        }
     }
 
     /// A client stays with a server that is busy, so a follower names the leader instead.

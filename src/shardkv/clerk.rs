@@ -131,8 +131,8 @@ impl Clerk {
 
     /// Like [`Clerk::command`], but does not execute the command if another clerk has executed it
     /// with the same token. Returns the same reply, but without the values that a transaction or a
-    /// failed compare-and-set has read. This holds until the shard has executed
-    /// [`super::MAX_RECEIPTS`] later commands with tokens.
+    /// failed compare-and-set has read. After [`super::MAX_RECEIPTS`] later commands with tokens,
+    /// the result is [`Failure::Unknown`] instead, for at least [`super::TOKEN_LIFETIME`].
     pub async fn command_once(
         &mut self,
         token: impl Into<Bytes>,

@@ -23,7 +23,14 @@ impl ShardKv {
                 GroupReply::Changed(self.awaiting_delete.remove(&(*shard, *config)).is_some())
             }
             GroupCommand::Ticks(ticks) => {
-                self.tick(ticks);
+                self.tick(ticks, None);
+                GroupReply::Changed(true)
+            }
+            GroupCommand::EnableStamps => {
+                GroupReply::Changed(!std::mem::replace(&mut self.has_stamps, true))
+            }
+            GroupCommand::StampedTicks { stamp, ticks } => {
+                self.tick(ticks, Some(*stamp));
                 GroupReply::Changed(true)
             }
         }

@@ -149,7 +149,7 @@ impl ShardKv {
             return false;
         }
         let is_complete = self.incoming.change(&shard, |incoming| {
-            incoming.add((shard, config), piece);
+            incoming.add((shard, config), piece, self.has_stamps);
             incoming.received >= total
         });
         if is_complete == Some(true) {

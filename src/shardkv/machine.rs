@@ -46,6 +46,8 @@ pub struct ShardKv {
     pub(super) awaiting_delete: DigestTable<(ShardId, ConfigNum), ShardSource>,
     /// The owned shards in which some key has a TTL. Derived from `owned`.
     pub(super) expiring: BTreeMap<ShardId, ClockStatus>,
+    /// See [`GroupCommand::EnableStamps`].
+    pub(super) has_stamps: bool,
     /// Events for observers; not replicated state.
     pub(super) events: Vec<Event>,
 }
@@ -127,6 +129,7 @@ impl ShardKv {
             .chain([digest::of(&self.current)])
             .reduce(digest::mix)
             .expect("there are tables")
+            ^ u64::from(self.has_stamps)
     }
 }
 
@@ -153,6 +156,7 @@ impl StateMachine for ShardKv {
             unassigned: DigestTable::new(),
             awaiting_delete: DigestTable::new(),
             expiring: BTreeMap::new(),
+            has_stamps: false,
             events: Vec::new(),
         }
     }
@@ -234,7 +238,7 @@ impl StateMachine for ShardKv {
             self.awaiting_delete.digest(),
             self.current_digest,
         ];
-        tables.into_iter().fold(self.owned.digest(), digest::mix)
+        tables.into_iter().fold(self.owned.digest(), digest::mix) ^ u64::from(self.has_stamps)
     }
 
     fn cancellation(command: &GroupCommand) -> Option<GroupCommand> {

@@ -12,6 +12,7 @@
 //! The requests themselves are in `migration/`: `poller.rs` talks to the controller, and
 //! `source.rs` to a shard's previous owner.
 
+pub(super) mod clocks;
 mod poller;
 pub(super) mod reconciler;
 pub(super) mod source;

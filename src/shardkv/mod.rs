@@ -61,4 +61,5 @@ pub use operation::{GroupAnswer, GroupCommand, GroupQuery, GroupReply, GroupStat
 pub use server_config::{GroupConfig, KINDS, MIGRATION_KINDS, digest_of_snapshot};
 pub use settings::{GroupSettings, MAX_PIECE};
 pub use shard::{Executed, Shard, ShardSource};
+pub use store::forgotten::TOKEN_LIFETIME;
 pub use store::receipts::{MAX_RECEIPTS, MAX_TOKEN, Receipts};

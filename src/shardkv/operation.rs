@@ -48,6 +48,15 @@ pub enum GroupCommand {
     },
     /// Advances the clocks of shards. Ignores the shards that the group does not serve.
     Ticks(Vec<(ShardId, ClockTick)>),
+    /// From this entry on, the shards have stamps, and remember the tokens of evicted receipts.
+    /// Servers of the previous release do neither, so all servers must start at the same entry.
+    EnableStamps,
+    /// Like [`GroupCommand::Ticks`], and records when the ticks happened.
+    StampedTicks {
+        /// The latest time that it can be, in microseconds since 1970.
+        stamp: u64,
+        ticks: Vec<(ShardId, ClockTick)>,
+    },
 }
 
 impl GroupCommand {

@@ -2,10 +2,10 @@
 
 use super::bugs::Bug;
 use super::machine::ShardKv;
+use super::migration::clocks::ShardClocks;
 use super::migration::reconciler::GroupReconciler;
 use super::migration::{Migration, Timing};
 use super::settings::GroupSettings;
-use crate::kvraft::store::ticker::Ticker;
 use crate::raft::{self, DriverOptions};
 use crate::rsm::{self, Kinds, Malformed, Replica, ServerConfig, ServerParts};
 use crate::shardmaster::types::GroupId;
@@ -63,7 +63,8 @@ impl ServerConfig for GroupConfig {
         assert!(settings.shards > 0, "a group needs at least one shard");
         assert!(settings.group != GroupId(0), "0 is not a valid group number; numbers start at 1");
         let migration = Migration::new(env.clone(), settings, timing, masters);
-        let reconciler = GroupReconciler { migration, ticker: Ticker::new(env.clone(), service) };
+        let reconciler =
+            GroupReconciler { migration, clocks: ShardClocks::new(env.clone(), service) };
         ServerParts { raft, options, service, settings, reconciler: Some(Box::new(reconciler)) }
     }
 }

@@ -65,10 +65,14 @@ impl ShardKv {
             return ApplyOutcome::Refused(refusal);
         }
         let at = (self.config.group, index);
-        let max_sessions = self.config.sessions;
+        if token.is_some() && self.shard(shard).is_some_and(|it| it.forgotten.is_full()) {
+            return ApplyOutcome::Refused(GroupReply::NotReady { config: self.current.num });
+        }
+        let keeps_fingerprints = self.has_stamps && !bug!(self, ForgottenTokenRunsAgain);
+        let limits = (self.config.sessions, keeps_fingerprints);
         let events = &mut self.events;
         let outcome = self.owned.change(&shard, |owned| {
-            let outcome = owned.apply_once(at, by, max_sessions, command, token);
+            let outcome = owned.apply_once(at, by, limits, command, token);
             events.extend(owned.take_events(shard));
             outcome
         });

@@ -13,11 +13,13 @@
 //! connect to it.
 
 use super::store::digest_table::Digested;
-use super::store::receipts::Receipts;
+use super::store::forgotten::Forgotten;
+use super::store::receipts::{Receipts, fingerprint};
 use crate::engine::stream::Encoder;
 use crate::engine::types::TableId;
 use crate::kvraft::machine::Kv;
 use crate::kvraft::operation::{KvCommand, KvReply};
+use crate::kvraft::store::expiry::ClockStatus;
 use crate::rsm::config::ServiceConfig;
 use crate::rsm::digest;
 use crate::rsm::machine::{Malformed, StateMachine};
@@ -25,6 +27,7 @@ use crate::rsm::sessions::{ApplyOutcome, DedupResult, SessionId, Sessions};
 use crate::rsm::snapshot_codec as codec;
 use crate::shardmaster::types::{ConfigNum, GroupId, ShardId};
 use bytes::Bytes;
+use kvapi::ClockTick;
 use labrpc::{Event, Index, NodeId, Tuning};
 use serde::{Deserialize, Serialize};
 use std::hash::Hash;
@@ -42,6 +45,9 @@ pub struct Shard {
     pub kv: Kv,
     pub sessions: Sessions<Executed>,
     pub receipts: Receipts,
+    pub(super) forgotten: Forgotten,
+    /// The stamp of the last tick, while some key has a TTL: see `migration/clocks.rs`.
+    stamp: Option<u64>,
     /// The configuration in which the group gained the shard. It names the tables of the shard: a
     /// group can gain a shard again while it still has a frozen copy.
     since: ConfigNum,
@@ -52,7 +58,14 @@ impl Shard {
     pub fn new(shard: ShardId, since: ConfigNum) -> Shard {
         let kv = Kv::numbered(shard.0, since.0);
         let sessions = Sessions::new(Default::default());
-        Shard { kv, sessions, receipts: Receipts::default(), since }
+        Shard {
+            kv,
+            sessions,
+            receipts: Receipts::default(),
+            forgotten: Forgotten::default(),
+            stamp: None,
+            since,
+        }
     }
 
     /// A shard without keys or sessions that belongs to no group.
@@ -72,12 +85,13 @@ impl Shard {
 
     /// Executes a command unless its session has already executed this command or a later one, or
     /// counts as evicted. A command with a token is not executed either if another session has
-    /// executed it. `max_sessions` limits the sessions of this shard.
+    /// executed it. `max_sessions` limits the sessions of this shard. A retry whose receipt is
+    /// evicted counts as expired, if the shard `keeps_fingerprints`.
     pub fn apply_once(
         &mut self,
         (group, index): (GroupId, Index),
         (id, seq): (SessionId, u64),
-        max_sessions: u64,
+        (max_sessions, keeps_fingerprints): (u64, bool),
         command: &KvCommand,
         token: Option<&Bytes>,
     ) -> ApplyOutcome<Executed> {
@@ -92,12 +106,44 @@ impl Shard {
             self.sessions.record(at, id, seq, executed.clone());
             return ApplyOutcome::Repeated(at, executed);
         }
+        if token.is_some_and(|token| self.forgotten.contains(fingerprint(token, command))) {
+            return ApplyOutcome::Expired;
+        }
         let executed = Executed { group, reply: self.kv.apply(index, command) };
+        self.stamp.take_if(|_| self.kv.clock_status().is_none());
         if let Some(token) = token {
-            self.receipts.record(token, command, index, &executed);
+            let evicted = self.receipts.record(token, command, index, &executed);
+            evicted
+                .into_iter()
+                .filter(|_| keeps_fingerprints)
+                .for_each(|it| self.forgotten.insert(it));
         }
         self.sessions.record(index, id, seq, executed.clone());
         ApplyOutcome::Executed(index, executed)
+    }
+
+    /// Advances the clock, if the tick continues it.
+    pub(super) fn tick(&mut self, tick: ClockTick, stamp: Option<u64>) {
+        if self.kv.tick(tick) {
+            self.forgotten.tick(tick.to);
+            self.stamp = stamp.filter(|_| self.kv.clock_status().is_some());
+        }
+    }
+
+    /// `None` if the shard needs no ticks.
+    pub(super) fn clock_status(&self) -> Option<ClockStatus> {
+        let of_keys = self.kv.clock_status().map(|it| ClockStatus { stamp: self.stamp, ..it });
+        of_keys.or_else(|| self.forgotten.clock_status(self.kv.clock()))
+    }
+
+    /// The latest wall-clock time that the last tick can have had, in microseconds since 1970.
+    pub(crate) fn stamp(&self) -> Option<u64> {
+        self.stamp
+    }
+
+    /// Whether only a group with stamps can have this shard.
+    pub(super) fn needs_stamps(&self) -> bool {
+        self.stamp.is_some() || !self.forgotten.is_empty()
     }
 
     /// The outcome of a command if it is already decided; `None` if [`Shard::apply_once`] would
@@ -119,8 +165,10 @@ impl Shard {
 
     /// A digest that is equal for equal shards.
     pub fn digest(&self) -> u64 {
-        // The digest of no receipts is 0.
-        digest::mix(self.kv.digest(), self.sessions.digest()).wrapping_add(self.receipts.digest())
+        // Each of these is 0 if the shard has none.
+        let optional = [self.receipts.digest(), self.forgotten.digest(), self.stamp.unwrap_or(0)];
+        let required = digest::mix(self.kv.digest(), self.sessions.digest());
+        optional.into_iter().fold(required, u64::wrapping_add)
     }
 
     /// The whole [stream](crate::engine::stream) in which the shard moves.
@@ -150,6 +198,10 @@ impl Shard {
             self.receipts.save(bytes);
         });
         self.kv.save(bytes);
+        if self.needs_stamps() {
+            codec::put(bytes, &self.stamp);
+            self.forgotten.save(bytes);
+        }
     }
 
     /// Decodes the head of a stream.
@@ -160,7 +212,13 @@ impl Shard {
         let mut saved = codec::take_bytes(&mut bytes)?;
         let sessions = Sessions::load(ServiceConfig::default(), &mut saved)?;
         let receipts = Receipts::load(saved)?;
-        Ok(Shard { kv: Kv::numbered(shard.0, since.0).load(bytes)?, sessions, receipts, since })
+        let kv = Kv::numbered(shard.0, since.0).take(&mut bytes)?;
+        let (stamp, forgotten) = match bytes {
+            [] => Default::default(),
+            _ => (codec::take(&mut bytes)?, Forgotten::load(&mut bytes)?),
+        };
+        let shard = Shard { kv, sessions, receipts, forgotten, stamp, since };
+        if bytes.is_empty() { Ok(shard) } else { Err(Malformed) }
     }
 
     /// Appends the shard to the head of its group's snapshot.

@@ -47,6 +47,10 @@ const TARGETS: &[Target] = &[
     ("steady-work", shardlab::suites::shardkv, "lost-barrier-blocks-reads", 20),
     ("failed-syncs", shardlab::suites::raft, "cached-log-trusted", 20),
     ("narrow-links", shardlab::suites::raft, "transfer-timed-from-start", 20),
+    ("slowness", shardlab::suites::raft, "election-timeout-fixed", 10),
+    ("slowness", shardlab::suites::raft, "heartbeat-waits-for-disk", 10),
+    ("downtime", shardlab::suites::shardkv, "downtime-not-counted", 10),
+    ("downtime", shardlab::suites::shardkv, "own-wall-clock-trusted", 40),
 ];
 
 #[test]

@@ -286,6 +286,7 @@ const AREAS: &[Area] = &[
             "src/*/server_config.rs",
             "src/*/clerk.rs",
             "src/*/clerk/",
+            "src/rsm/wall_clock.rs",
             "src/*/operations/",
             "src/operations/",
             "src/*/reconciler.rs",

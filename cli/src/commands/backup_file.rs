@@ -1,6 +1,7 @@
 //! The FILE of `backup` and `restore` in both stores: a file, a pipe, or `-` for a standard stream.
 
 use super::{CliError, CliResult, print};
+use server::Protection;
 use server::backup::BackupError;
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
@@ -56,7 +57,7 @@ pub(super) struct BackupInput(RereadableInput);
 impl BackupInput {
     pub(super) fn open(file: &Path) -> Result<BackupInput, BackupError> {
         let path = input_path(file);
-        let input = RereadableInput::open(path);
+        let input = RereadableInput::open(path, server::backup::stage);
         input.map(BackupInput).map_err(|error| BackupError::File { path: path.into(), error })
     }
 
@@ -79,5 +80,20 @@ impl BackupInput {
             }
             error
         })
+    }
+}
+
+/// Refuses to restore into a running store that is less protected than the original was.
+pub(super) fn check_protection(
+    original: Protection,
+    target: Protection,
+    is_waived: bool,
+) -> CliResult {
+    match original.lacking_in(target).filter(|_| !is_waived) {
+        None => Ok(()),
+        Some(missing) => Err(CliError::failed(format!(
+            "the backup comes from a store with {missing}, which this one lacks: restore to such a \
+             store, or accept that with --drop-protection"
+        ))),
     }
 }

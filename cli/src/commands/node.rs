@@ -130,10 +130,11 @@ fn run(start: &Start) -> CliResult {
         check_data_dir(file, config.cluster, this_node)?;
     }
     let name = &this_node.name;
-    foreground::prepare(&config.storage, start.log_format, start.log.clone());
+    let log = foreground::prepare(&config.storage, start.log_format, start.log.clone());
     let bug = start.planted_bug();
     let events = start.events.as_deref();
     foreground::run(
+        &log,
         Builder::new_multi_thread().worker_threads(workers(&config, this_node)),
         async |stop| node::run(&config, name, bug, events, stop).await,
     )

@@ -120,7 +120,7 @@ fn the_story_and_the_causes_name_the_line_of_the_bug() {
     let report = run(dir, &format!("replay {BACKUP}"), 1);
     let (_, story) = report.split_once("Key events").unwrap();
     assert!(
-        story.contains("S4: appends #54@T3") && story.contains("S2: appends #54@T16"),
+        story.contains("S4: appends #54@T3") && story.contains("S3: appends #54@T15"),
         "{story}"
     );
     let (_, place) = story.split_once("commits up to #103  [src/raft/replication.rs:").unwrap();
@@ -134,7 +134,7 @@ fn the_story_and_the_causes_name_the_line_of_the_bug() {
     };
     let (causes, around) = (events("--cause"), events("--around e3000"));
     assert!(
-        causes[23].contains("-> S4 append") && causes[24].contains("<- S2 append"),
+        causes[23].contains("-> S4 append") && causes[24].contains("<- S3 append"),
         "{causes:#?}"
     );
     assert!(around.len() == 41 && around[20].contains("e3000 "), "{around:#?}");

@@ -106,7 +106,7 @@ const KEPT: &[(&str, Proof)] = &[
     ("stamps-fill-a-full-disk", Proof::Order("is nearly full", "collect")),
     ("handover-to-a-full-server", Proof::Bug("handover-trusts-old-reports", "service")),
     ("election-on-full-disks", Proof::Bug("full-follower-refuses-noop", "service")),
-    ("follower-frees-space-on-a-full-disk", Proof::Order("servers have freed", "written")),
+    ("follower-frees-space-on-a-full-disk", Proof::Order("fill each disk", "written")),
     ("followers-regain-free-space", Proof::Bug("full-disk-remembered", "service")),
     ("survivor-beats-newer-backup", Proof::Bug("survivor-beats-newer-backup", "backup-complete")),
     ("old-copy-after-rejoin", Proof::Bug("rejoin-keeps-stamp", "no-resurrection")),

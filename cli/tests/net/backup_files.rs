@@ -12,7 +12,7 @@ const FILES_AND_PIPES: &str = r#"
     mkdir volume spool; export TMPDIR=$PWD/spool; umask 022
     ln -s volume/latest link; save link; test -L link; verify volume/latest
     ls -l volume/latest | grep '^-rw-------'
-    chmod 640 volume/latest; save link; ls -l volume/latest | grep '^-rw-r-----'
+    chmod 640 volume/latest; save link; ls -l volume/latest | grep '^-rw-------'
     mkfifo pipe; cat pipe > received & save pipe; wait $!; test -p pipe; verify received
     save - 2> said | verify -; grep '^saved 1 key' said; test ! -e ./-
     save /dev/stdout > redirected; verify <(cat redirected)

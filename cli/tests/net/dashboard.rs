@@ -111,7 +111,10 @@ fn an_admin_kills_a_node_restarts_it_and_moves_a_shard_in_a_browser() {
     let unlock = "document.querySelector('#unlock').click();
                   document.querySelector('#token').value = arguments[0];
                   document.querySelector('#token-dialog form').requestSubmit();";
+    browser.run(unlock, &["пароль"]);
+    browser.wait_for("document.querySelector('#token-error').textContent.includes('ASCII')");
     browser.run(unlock, &[&cluster.sandbox.read("data/http-token")]);
+    browser.wait_for("document.querySelector('#token').value === ''");
     browser.wait_for("document.querySelector('#unlock').textContent === 'Lock controls'");
     let choose = |menu: &str, value: &str| {
         let script = "const menu = document.querySelector(arguments[0]);
@@ -134,6 +137,8 @@ fn an_admin_kills_a_node_restarts_it_and_moves_a_shard_in_a_browser() {
     let lane = browser.run(&format!("return {shard}.closest('.lane').dataset.key;"), &[]);
     let other = if lane == "1" { "2" } else { "1" };
     browser.run(&format!("{shard}.firstElementChild.click();"), &[]);
+    let offered = "return [...document.querySelector('#move').options].map((it) => it.value);";
+    assert_eq!(browser.run(offered, &[]), serde_json::json!(["", other]));
     choose("#move", other);
     let state = format!("{shard}.firstElementChild.matches('.served')");
     browser.wait_for(&format!("{shard}.closest('.lane').dataset.key === '{other}' && {state}"));
@@ -149,9 +154,27 @@ fn an_admin_kills_a_node_restarts_it_and_moves_a_shard_in_a_browser() {
     browser.resize(390, 844);
     browser.wait_for("document.documentElement.scrollWidth <= 390");
 
-    let link = browser.run("return document.querySelector('#timeline').href;", &[]);
-    browser.open(link.as_str().expect("the page links to the last minute"));
+    // The script of the page opens the tab, because it has the token.
+    let follow = "window.open = () => window; document.querySelector('#timeline').click();";
+    browser.run(follow, &[]);
     browser
         .wait_for("window.viewer?.run.lanes.filter((lane) => lane.fields.has('role')).length > 1");
+    browser.wait_for("viewer.run.lanes.some((lane) => lane.name === 'g1-2')");
+    let contents = "return [location.pathname, viewer.run.count, viewer.run.time[0]];";
+    let before = browser.run(contents, &[]);
+    browser.open(&format!("http://127.0.0.1:{}{}", cluster.port + 1, before[0].as_str().unwrap()));
+    browser.wait_for("window.viewer");
+    assert_eq!(browser.run(contents, &[]), before, "a reload shows the same events");
     assert_eq!(browser.errors(), Vec::<Value>::new());
+}
+
+#[test]
+fn a_page_says_why_it_has_moved_to_another_node() {
+    let Some(browser) = Browser::start() else { return };
+    let cluster = HttpCluster::small("dashboard-switch", 1);
+    browser.open(&format!("http://127.0.0.1:{}/", cluster.port + 1));
+    browser.wait_for("document.querySelector('#connection').textContent === 'Live from m1'");
+    cluster.sandbox.run_ok(&args("cluster kill m1 --dir data"));
+    browser.wait_for("document.querySelector('#events')?.textContent.includes('has moved')");
+    browser.wait_for("document.querySelector('#connection').textContent === 'Live from g1-1'");
 }

@@ -209,11 +209,11 @@ fn grpc_has_the_access_rules_of_http() {
     let mut cluster = config(&sandbox);
     let mut tokenless = cluster.clone();
     tokenless.http.token_file = None;
+    tokenless.http.tls = true;
     tokenless.nodes.values_mut().next().unwrap().grpc = Some(format!("0.0.0.0:{}", port + 10));
     assert_has(&restart(&tokenless), "other machines could use gRPC");
 
-    // A port on a loopback address must not bypass the token that HTTP demands.
-    cluster.nodes.values_mut().next().unwrap().http = Some(format!("0.0.0.0:{}", port + 1));
+    // A port on a loopback address must not bypass the certificates of the node port.
     restart(&cluster);
     assert_has(&grpcurl(&sandbox, "m1", "-plaintext", "list"), "Unauthenticated");
     run_python(&sandbox, "test_token");

@@ -168,7 +168,7 @@ fn a_closed_terminal_stops_all_nodes_and_so_does_cluster_down() {
     let up = sandbox.start_cluster(&args("cluster up --dir data --secret-file secret"), "up-again");
     assert!(!sandbox.stop(up, "-KILL").success());
     let saved = sandbox.read("data/cluster.toml");
-    let options = ["--http", "--grpc", "--redis", "--memcached", "--redis-redirects"];
+    let options = ["--http", "--grpc", "--redis", "--redis-redirects"];
     for option in options.into_iter().chain(["--engine disk", "--memory 1GiB"]) {
         let (code, error) = sandbox.run_err(&args(&format!("cluster up --dir data {option}")));
         let expected = format!("would ignore {}: ", args(option)[0]);

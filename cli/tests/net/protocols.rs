@@ -17,16 +17,16 @@ const REDIS_PY: [&str; 3] = ["redis", "python3-redis", include_str!("clients/use
 const PYMEMCACHE: [&str; 3] =
     ["pymemcache", "python3-pymemcache", include_str!("clients/use_memcached.py")];
 
-fn config(sandbox: &Sandbox) -> ClusterConfig {
+pub fn config(sandbox: &Sandbox) -> ClusterConfig {
     ClusterConfig::load(&sandbox.root.join("data/cluster.toml")).unwrap()
 }
 
-fn addresses(sandbox: &Sandbox, node: &str) -> ProtocolAddresses {
+pub fn addresses(sandbox: &Sandbox, node: &str) -> ProtocolAddresses {
     let config = config(sandbox);
     config.protocols_advertised(config.find(node).unwrap())
 }
 
-fn port(address: &Option<String>) -> &str {
+pub fn port(address: &Option<String>) -> &str {
     address.as_ref().unwrap().rsplit_once(':').unwrap().1
 }
 
@@ -44,7 +44,7 @@ fn run(sandbox: &Sandbox, command: &str, input: &str) -> (bool, String) {
 }
 
 /// Sends commands, which `;` separates, on one connection of redis-cli to a node.
-fn redis(sandbox: &Sandbox, node: &str, options: &str, commands: &str) -> String {
+pub fn redis(sandbox: &Sandbox, node: &str, options: &str, commands: &str) -> String {
     let command = format!("redis-cli -p {} {options}", port(&addresses(sandbox, node).redis));
     run(sandbox, &command, &(commands.replace(';', "\n") + "\n")).1
 }
@@ -56,7 +56,7 @@ fn run_python(sandbox: &Sandbox, [module, package, script]: [&str; 3], arguments
     assert!(passed && report.ends_with("passed"), "{module}: {report}");
 }
 
-fn connect(address: &Option<String>, sent: &str) -> TcpStream {
+pub fn connect(address: &Option<String>, sent: &str) -> TcpStream {
     let mut stream = TcpStream::connect(address.as_ref().unwrap()).unwrap();
     stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     stream.write_all(sent.as_bytes()).unwrap();
@@ -144,7 +144,12 @@ fn a_node_executes_the_commands_of_a_client_that_does_not_wait_for_replies() {
     ] {
         assert_eq!(half_closed(&redis, "SET n 0\r\n"), "+OK\r\n");
         assert_eq!(half_closed(address, &command.repeat(1_000)).lines().count(), 1_000 * replies);
-        drop(connect(address, &command.repeat(1_000)));
+        // A node can tell the user only of a socket that is still open.
+        let mut stream =
+            connect(address, if address == &redis { "PING\r\n" } else { "version\r\n" });
+        BufReader::new(&stream).read_line(&mut String::new()).unwrap();
+        stream.write_all(command.repeat(1_000).as_bytes()).unwrap();
+        drop(stream);
         wait_until(&format!("each {command:?} is executed"), || {
             (half_closed(&redis, "GET n\r\n") == "$4\r\n2000\r\n").then_some(())
         });
@@ -214,10 +219,10 @@ fn check_the_loss_of_a_group(sandbox: &Sandbox) {
     let redis_write = connect(&first.redis, "INCR a\r\nPING\r\n");
     let memcached_write = connect(&second.memcached, "incr a 1\r\nversion\r\n");
     wait_until("discovery omits the stopped node", || discovers(&[&first, &second]));
-    for (stream, error) in [(redis_write, "-ERR"), (memcached_write, "SERVER_ERROR")] {
+    for (stream, error, lines) in [(redis_write, "-ERR", 2), (memcached_write, "SERVER_ERROR", 1)] {
         let reply = until_closed(stream);
         let is_unknown = reply.starts_with(&format!("{error} outcome unknown"));
-        assert!(is_unknown && reply.lines().count() == 1, "{reply}");
+        assert!(is_unknown && reply.lines().count() == lines, "{reply}");
     }
 }
 
@@ -230,16 +235,19 @@ fn a_protected_cluster_redirects_redis_clients_and_demands_its_token_or_certific
     let command = "cluster up --replicas 1 --tls --redis --redis-redirects --dir data";
     let up = sandbox.start_cluster(&args(command), "up");
     assert_eq!(addresses(&sandbox, "m1").memcached, None, "memcached would bypass TLS");
+    let password = format!("--no-auth-warning -a {}", sandbox.read("data/http-token"));
     for (group, owner, other) in [(1, "g1-1", "g2-1"), (2, "g2-1", "g1-1")] {
         move_a_to(&sandbox, group);
         let moved = format!("MOVED 15495 {}", addresses(&sandbox, owner).redis.unwrap());
         for node in ["m1", other] {
-            wait_until(&moved, || (redis(&sandbox, node, "", "get a") == moved).then_some(()));
+            wait_until(&moved, || {
+                (redis(&sandbox, node, &password, "get a") == moved).then_some(())
+            });
         }
-        let slots = redis(&sandbox, "m1", "", "cluster slots");
+        let slots = redis(&sandbox, "m1", &password, "cluster slots");
         let last = format!(" 16383 127.0.0.1 {} ", port(&addresses(&sandbox, owner).redis));
         assert!(slots.contains(&last), "{slots}");
-        let replies = redis(&sandbox, "m1", "-c", "incr a");
+        let replies = redis(&sandbox, "m1", &format!("{password} -c"), "incr a");
         assert!(replies.ends_with(&format!(" {group}")), "{replies}");
     }
     let address = addresses(&sandbox, "m1").redis;
@@ -252,6 +260,7 @@ fn a_protected_cluster_redirects_redis_clients_and_demands_its_token_or_certific
         sandbox.run(&args("cluster restart g2-1 --dir data"))
     };
     let refused = restart(&|config| {
+        config.http.token_file = None;
         let node = config.nodes.values_mut().find(|node| node.name == "g2-1").unwrap();
         node.protocols.redis = Some(format!("0.0.0.0:{}", port(&node.protocols.redis)));
     });

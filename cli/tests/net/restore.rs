@@ -134,7 +134,7 @@ fn a_partial_backup_has_the_healthy_groups_and_never_passes_for_a_complete_one()
     });
     fails(&sandbox, "cluster backup --verify half", 1, gap);
     assert!(run(&sandbox, "cluster backup --verify half --partial").contains(gap));
-    sandbox.run_script("test ! -e none; head -c -1 half > cut; grep -q 'backup 3' half");
+    sandbox.run_script("test ! -e none; head -c -1 half > cut; grep -q 'backup 4' half");
     fails(&sandbox, "cluster backup --verify cut", 1, "is corrupt");
     fails(&sandbox, "cluster restore half --dir new", 1, gap);
     fails(&sandbox, "cluster restore half --rest-from half --dir new", 1, "it is a partial backup");

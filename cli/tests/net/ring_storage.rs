@@ -198,11 +198,12 @@ fn a_backup_brings_siblings_from_a_ring_with_tls_to_another_ring() {
     fails(&sandbox, "cluster restore saved", 1, "use `ring restore`");
     start(&mut sandbox, "--nodes 2 --engine disk");
     fails(&sandbox, "ring restore cut", 1, "ends early");
-    ring(&sandbox, "restore saved");
+    fails(&sandbox, "ring restore saved", 1, "with TLS, which this one lacks");
+    ring(&sandbox, "restore saved --drop-protection");
     assert_eq!(ring(&sandbox, "get cart --json"), cart);
     assert_has_keys(&sandbox, count);
     ring(&sandbox, "put cart tea");
-    fails(&sandbox, "ring restore saved", 1, "already has keys");
-    ring(&sandbox, "restore saved --force");
+    fails(&sandbox, "ring restore saved --drop-protection", 1, "already has keys");
+    ring(&sandbox, "restore saved --drop-protection --force");
     assert_eq!(ring(&sandbox, "scan ca --json"), "{\"key\":\"cart\",\"values\":[\"tea\"]}\n");
 }

@@ -162,10 +162,10 @@ fn a_reader_follows_causes_searches_and_uses_links() {
     assert!(line.is_some_and(|line| line.contains("self.commit(")), "{code}");
     assert_eq!(value(&browser, "document.querySelector('.changed').textContent"), "#103");
     for (keys, text) in [
-        ("cc", "S2 sends to S4"),
+        ("cc", "S3 sends to S4"),
         (BACKSPACE, "S4 receives"),
         ("v", "S4: commits"),
-        (LEFT, "S4 receives"),
+        (LEFT, "S4: becomes follower"),
         (" ", "S4: commits"),
     ] {
         browser.press(keys);
@@ -174,11 +174,11 @@ fn a_reader_follows_causes_searches_and_uses_links() {
     browser.wait_for("!viewer.playing && location.hash === `#e=${viewer.run.count}`");
     browser.run("document.querySelector('a.conflict.committed').click()", &[]);
     shows("S4: appends #54@T3");
-    browser.press(&format!("/leader of term 16{ENTER}{ESCAPE}"));
-    shows("S2: becomes LEADER of T16");
-    assert_eq!(value(&browser, "viewer.run.search('S2 appends #5').length"), 1, "#54 is no match");
+    browser.press(&format!("/leader of term 15{ENTER}{ESCAPE}"));
+    shows("S3: becomes LEADER of T15");
+    assert_eq!(value(&browser, "viewer.run.search('S3 appends #5').length"), 1, "#54 is no match");
     let svg = value(&browser, "viewer.toSvg()");
-    assert!(svg.as_str().unwrap().contains("becomes LEADER of T16</text>"));
+    assert!(svg.as_str().unwrap().contains("becomes LEADER of T15</text>"));
     let state =
         "[viewer.cursor, viewer.view.span, viewer.isDark, !viewer.past, find('all').checked]";
     for key in "0+-tpam][".chars() {

@@ -20,7 +20,8 @@ fn values_can_be_files_or_standard_input_and_results_can_be_json() {
     let run = |command: &str| sandbox.run_ok(&args(&format!("{command} --dir data")));
     assert_eq!(parsed(&run("kv put a @image --json")), [json!({ "key": "a", "version": 1 })]);
     assert_eq!(sandbox.run(&args("kv get a --raw --dir data")).stdout, [0xff, 0, b'\n']);
-    let found = json!({ "key": "a", "value": { "hex": "ff000a" }, "version": 1 });
+    let tag = parsed(&run("kv get a --json"))[0]["tag"].as_u64().expect("the value has a tag");
+    let found = json!({ "key": "a", "value": { "hex": "ff000a" }, "version": 1, "tag": tag });
     assert_eq!(parsed(&run("kv get a --json")), [found]);
     let piped = |command: &str| {
         let output = sandbox.run_with_input(&args(&format!("{command} --dir data")), "two\nlines");

@@ -7,7 +7,7 @@ use crate::http::has_curl;
 use crate::sandbox::{Sandbox, args, free_http_ports, has_tool, wait_until};
 use server::ClusterConfig;
 
-const OPEN: &str = "no TLS, open to every user of this machine";
+const PLAIN: &str = "no TLS, needs the token";
 const PROTECTED: &str = "TLS, needs a certificate";
 const CLIENT_PORTS: [&str; 5] = ["HTTP", "gRPC", "Redis", "memcached", "memcached discovery"];
 const IDENTITY: &str =
@@ -39,17 +39,19 @@ fn a_cluster_says_which_ports_are_plain_and_can_protect_them_all() {
         return;
     }
     let (mut sandbox, port) = (Sandbox::new("tls-all"), free_http_ports());
-    let options = format!("--groups 1 --replicas 1 --tls --http {port} --grpc --redis --memcached");
+    let options = format!("--groups 1 --replicas 1 --tls --http {port} --grpc --redis");
     let up = sandbox.start_cluster(&args(&format!("cluster up --dir data {options}")), "plain");
     assert_says(&sandbox, ["plain", "data/m1/log"], "node port", PROTECTED);
-    CLIENT_PORTS.iter().for_each(|it| assert_says(&sandbox, ["plain", "data/m1/log"], it, OPEN));
+    for port in &CLIENT_PORTS[..3] {
+        assert_says(&sandbox, ["plain", "data/m1/log"], port, PLAIN);
+    }
 
     // The nodes outlive this signal.
     sandbox.stop(up, "-KILL");
     let protect = args("cluster up --dir data --tls-all");
     assert!(sandbox.run_err(&protect).1.contains("is running and would ignore --tls-all"));
     sandbox.run_script("for node in m1 g1-1; do shardlab cluster kill $node --dir data; done");
-    sandbox.start_cluster(&protect, "up");
+    sandbox.start_cluster(&[&protect[..], &["--memcached"]].concat(), "up");
     CLIENT_PORTS.iter().for_each(|it| assert_says(&sandbox, ["up", "data/m1/log"], it, PROTECTED));
 
     let file = sandbox.root.join("data/cluster.toml");
@@ -86,7 +88,7 @@ fn a_certificate_admits_a_client_to_the_https_of_a_ring() {
     let options = format!("ring up --dir data --nodes 1 --http {port}");
     let up = sandbox.start_cluster(&args(&format!("{options} --tls")), "plain");
     assert_says(&sandbox, ["plain", "data/S1/log"], "node port", PROTECTED);
-    assert_says(&sandbox, ["plain", "data/S1/log"], "HTTP", OPEN);
+    assert_says(&sandbox, ["plain", "data/S1/log"], "HTTP", PLAIN);
     sandbox.stop(up, "-INT");
     sandbox.start_cluster(&args(&format!("{options} --tls-all")), "up");
     assert_says(&sandbox, ["up", "data/S1/log"], "HTTP", PROTECTED);

@@ -81,6 +81,9 @@ pub fn create(args: &QuizArgs) -> Result<u8, String> {
     }
     files.insert("quiz.md".into(), quiz.into());
     files.insert("answers/key.md".into(), key.into());
+    let answers = args.out.join("answers");
+    let create = std::fs::create_dir_all(&answers).and_then(|()| userio::make_private(&answers));
+    create.map_err(|why| format!("cannot create `{}`: {why}", answers.display()))?;
     write_tree(&args.out, &files)?;
     userio::outln!("Wrote `{0}/quiz.md`. Keep `{0}/answers` to yourself.", args.out.display());
     Ok(sim::cli::OK)

@@ -46,6 +46,8 @@ pub(crate) struct Counts {
     pub log_syncs: Histogram,
     pub snapshot_syncs: Histogram,
     pub pending: PendingCalls,
+    /// The durations of the latest syncs of the log, the oldest first.
+    pub latest_syncs: Mutex<[Duration; 4]>,
 }
 
 /// Whether the persister appends records to this file. The draft of a new log has another ending.
@@ -68,6 +70,8 @@ impl Counts {
         self.syncs.fetch_add(1, Ordering::Relaxed);
         if is_log(file) {
             self.log_syncs.record(elapsed);
+            let mut latest = lock(&self.latest_syncs);
+            *latest = [latest[1], latest[2], latest[3], elapsed];
         } else if file.starts_with("snap-") || file.starts_with("state") {
             self.snapshot_syncs.record(elapsed);
         }

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -38,8 +38,9 @@ const RESERVED: [&str; 6] = [LOCK, BOOTS, BOOTS_DRAFT, PEERS, PEERS_DRAFT, PEERS
 /// Closing a removed file of this size frees its blocks for so long that the log must not wait.
 const SLOW_TO_FREE: u64 = 8 << 20;
 
-/// Creates a directory and its missing parents. On return, all their names are durable: otherwise a
-/// power failure could remove the directory with all durable files in it.
+/// Creates a directory and its missing parents, which only their owner can enter. On return, all
+/// their names are durable: otherwise a power failure could remove the directory with all durable
+/// files in it.
 ///
 /// # Errors
 /// The error of the operating system.
@@ -56,7 +57,7 @@ fn create_levels(path: &Path, sync: &mut dyn FnMut(&Path) -> io::Result<()>) -> 
     let existed = path.is_dir();
     if !existed {
         create_levels(parent, sync)?;
-        match fs::create_dir(path) {
+        match fs::DirBuilder::new().mode(0o700).create(path) {
             // Another process has just created it.
             Err(why) if why.kind() == ErrorKind::AlreadyExists && path.is_dir() => {}
             created => created?,
@@ -316,6 +317,10 @@ impl Directory {
                 let open = self.file(file, false)?;
                 let start = Instant::now();
                 open.file.sync_data()?;
+                // The sync of a deleted file succeeds, but no later boot would find its data.
+                if open.file.metadata()?.nlink() == 0 {
+                    return Err(io::Error::other("another program has deleted this file"));
+                }
                 let elapsed = start.elapsed() + std::mem::take(&mut open.appending);
                 self.counts.record_sync(file, elapsed);
                 Ok(())

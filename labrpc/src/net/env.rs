@@ -6,6 +6,7 @@
 use super::clock::{Clock, NetSleep};
 use super::config::{EventObserver, Limits, ReplyObserver};
 use super::disk::DiskThread;
+use super::distances::Distances;
 use super::event_log::EventLog;
 use super::frame::FramedMessage;
 use super::handshake::Identity;
@@ -53,6 +54,7 @@ pub(crate) struct NetEnv {
     pub seed: u64,
     pub unique_numbers: AtomicU64,
     pub peers: RwLock<BTreeMap<NodeId, Peer>>,
+    pub distances: Distances,
     /// Messages to nodes without a known address.
     pub without_address: AtomicU64,
     /// Rejected connections.
@@ -289,7 +291,10 @@ impl NetEnv {
             return None;
         }
         let call = self.router.calls.open(to);
-        let open = OpenCall { env: self, call, deadline: self.sleep_until(deadline) };
+        let allowance = self.distances.allowance();
+        let timed = (!allowance.is_zero()).then(|| (to, self.now()));
+        let open =
+            OpenCall { env: self, call, deadline: self.sleep_until(deadline + allowance), timed };
         if to == self.id {
             self.router.deliver_request(to, kind, body, call, ReplyPath::Local);
         } else {
@@ -337,6 +342,8 @@ pub(crate) struct OpenCall<'a> {
     env: &'a NetEnv,
     call: u64,
     pub deadline: NetSleep,
+    /// The peer and the start of the call, while some peer counts as distant.
+    timed: Option<(NodeId, Time)>,
 }
 
 impl Future for OpenCall<'_> {
@@ -347,6 +354,9 @@ impl Future for OpenCall<'_> {
             return Poll::Pending;
         }
         if let Some(answer) = self.env.router.calls.take(self.call, context) {
+            if let Some((peer, start)) = self.timed {
+                self.env.distances.limit(peer, self.env.now().since(start));
+            }
             return Poll::Ready(Ok(answer));
         }
         Pin::new(&mut self.deadline).poll(context).map(|()| Err(CallError::Deadline))

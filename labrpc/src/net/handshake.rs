@@ -44,6 +44,7 @@ use crate::id::NodeId;
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 use std::io;
+use std::time::{Duration, Instant};
 use subtle::ConstantTimeEq;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
@@ -69,6 +70,7 @@ const WRONG_SECRET: u8 = 1;
 /// Followed by the number of the latest known boot of the dialler, the answer and, with a shared
 /// secret, the proof of "refuser".
 const OUTDATED: u8 = 2;
+const WRONG_USER: u8 = 3;
 
 /// The first bytes of a TLS handshake or alert, in any version.
 const TLS: [&[u8]; 2] = [&[0x16, 0x03], &[0x15, 0x03]];
@@ -221,9 +223,25 @@ pub async fn dial<S: AsyncRead + AsyncWrite + Unpin>(
     peer_cert: Option<&PeerCertificate>,
     nonce: [u8; 32],
 ) -> Result<Remote, HandshakeError> {
+    dial_timed(stream, local, wanted, peer_cert, nonce, |_| ()).await.map(|(remote, _)| remote)
+}
+
+/// Like [`dial`], but also returns the shorter of its two round trips. A pause of either process
+/// lengthens only one of them. Calls `inspect` while the peer waits for this end's answer.
+pub(super) async fn dial_timed<S: AsyncRead + AsyncWrite + Unpin>(
+    stream: &mut S,
+    local: &Identity,
+    wanted: NodeId,
+    peer_cert: Option<&PeerCertificate>,
+    nonce: [u8; 32],
+    inspect: impl FnOnce(&S),
+) -> Result<(Remote, Duration), HandshakeError> {
     let ours = Hello::of(local, wanted, wanted, nonce);
+    let start = Instant::now();
     send(stream, &ours.to_bytes()).await?;
     let hello = read_acceptor_hello(stream).await?;
+    let first = start.elapsed();
+    inspect(stream);
     hello.check(local)?;
     if hello.node != wanted {
         return Err(HandshakeError::WrongNode { found: hello.node, wanted });
@@ -238,10 +256,11 @@ pub async fn dial<S: AsyncRead + AsyncWrite + Unpin>(
             read_answer_to(ours.question, stream, local, b"refuser", &transcript).await?;
             return Err(HandshakeError::Refused { boot: ours.boot.boot, latest });
         }
+        WRONG_USER => return Err(HandshakeError::UserRefused),
         _ => return Err(HandshakeError::SecretMismatch),
     }
     let answer = read_answer_to(ours.question, stream, local, b"acceptor", &transcript).await?;
-    hello.admit(local, answer)
+    Ok((hello.admit(local, answer)?, first.min(start.elapsed() - first)))
 }
 
 /// Asks for the identity of the node at the other end, without opening a connection. For
@@ -315,6 +334,21 @@ pub async fn answer<S: AsyncRead + AsyncWrite + Unpin>(
     verdict.extend(answer_to(hello.question, local, role, &transcript));
     send(stream, &verdict).await?;
     admitted
+}
+
+/// Like [`answer`], for a peer that belongs to another user. Changes nothing that the node knows.
+pub(super) async fn refuse_user<S: AsyncRead + AsyncWrite + Unpin>(
+    stream: &mut S,
+    local: &Identity,
+    nonce: [u8; 32],
+) -> Result<(), HandshakeError> {
+    let is_probe = read_hello(stream).await?.target == ANY_NODE;
+    let ours = Hello::of(local, local.node, ANY_NODE, nonce).to_bytes();
+    if is_probe {
+        send(stream, &ours).await?;
+        return Err(HandshakeError::Probe);
+    }
+    Ok(send_and_drain(stream, &[&ours[..], &[WRONG_USER]].concat()).await?)
 }
 
 /// Sends our hello and reads the rest of the peer's input. If a socket is closed with unread bytes,

@@ -111,6 +111,20 @@ pub enum HandshakeError {
     /// The peer has a shared secret, but this node has none.
     #[error("has a shared secret, but this node has none: set the same secret on both")]
     NoSecret,
+    /// Without credentials, only the processes of one user trust each other.
+    #[error(
+        "belongs to another user of this machine (uid {user}): run both as the same user, or give \
+         the cluster a secret or TLS"
+    )]
+    OtherUser {
+        /// The id of that user.
+        user: u32,
+    },
+    /// The peer has refused this process, because it belongs to another user.
+    #[error(
+        "admits only the user who runs it: connect as that user, or give the cluster a secret or TLS"
+    )]
+    UserRefused,
     /// The shared secrets differ.
     #[error("has a different shared secret: set the same secret on both")]
     SecretMismatch,

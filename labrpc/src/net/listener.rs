@@ -5,6 +5,7 @@ use super::entropy::entropy;
 use super::env::NetEnv;
 use super::frame::WireError;
 use super::handshake::{self, HandshakeError, Remote};
+use super::local_user::LocalPeer;
 use super::router::Outbox;
 use super::tls::{self, Stream};
 use futures::future::{Either, select};
@@ -101,10 +102,40 @@ async fn welcome(env: &NetEnv, stream: TcpStream) -> Result<(Stream, Remote), Ha
     connection::configure_socket(&stream, env.limits.unanswered)?;
     let timeout = env.limits.handshake;
     let answered = async {
+        if let Err(refusal) = check_user(env, &stream) {
+            return Err(explain_refusal(env, stream, refusal).await);
+        }
         let (mut stream, peer_cert) = tls::prepare_incoming(env.tls.as_ref(), stream).await?;
         let remote =
             handshake::answer(&mut stream, &env.identity, peer_cert.as_ref(), entropy()).await?;
         Ok((stream, remote))
     };
     tokio::time::timeout(timeout, answered).await.unwrap_or(Err(HandshakeError::Timeout(timeout)))
+}
+
+/// Without a secret or TLS, a host trusts only its own user on a loopback connection.
+pub(super) fn check_user(env: &NetEnv, stream: &TcpStream) -> Result<(), HandshakeError> {
+    if env.identity.secret.is_some()
+        || env.tls.is_some()
+        || !stream.local_addr()?.ip().is_loopback()
+    {
+        return Ok(());
+    }
+    match LocalPeer::of(stream) {
+        LocalPeer::Owner => Ok(()),
+        LocalPeer::Other(user) => Err(HandshakeError::OtherUser { user }),
+        LocalPeer::Unknown => Err(HandshakeError::Io(io::ErrorKind::UnexpectedEof.into())),
+    }
+}
+
+/// Tells a refused peer why. It gets the hello, which any stranger may ask for, and a verdict.
+async fn explain_refusal(
+    env: &NetEnv,
+    mut stream: TcpStream,
+    why: HandshakeError,
+) -> HandshakeError {
+    match handshake::refuse_user(&mut stream, &env.identity, entropy()).await {
+        Err(HandshakeError::Probe) => HandshakeError::Probe,
+        Ok(()) | Err(_) => why,
+    }
 }

@@ -64,6 +64,7 @@ mod connection;
 mod counters;
 mod disk;
 mod disk_directory;
+mod distances;
 mod entropy;
 mod env;
 mod event_log;
@@ -74,6 +75,7 @@ mod histogram;
 mod latest_boots;
 mod listener;
 mod local_link;
+mod local_user;
 mod log_appender;
 mod message_counts;
 mod partial_messages;
@@ -100,6 +102,7 @@ pub(crate) use env::{NetEnv, OpenCall};
 pub use handshake::PeerInfo;
 pub use histogram::{Durations, Histogram};
 pub use latest_boots::LatestBoots;
+pub use local_user::LocalPeer;
 pub use rate_limiter::{RateLimiter, Suppressed};
 pub(crate) use router::ReplyPath;
 pub use tls::{Tls, TlsError, TlsFiles, certificate_name};
@@ -231,6 +234,7 @@ impl Host {
             peers: Default::default(),
             without_address: Default::default(),
             turned_away: Default::default(),
+            distances: Default::default(),
             message_counts: MessageCounts::new(config.counted_kinds),
             reply_observer: config.reply_observer,
             event_observer: config.event_observer,
@@ -328,6 +332,12 @@ impl Drop for Host {
 /// How long the oldest write or sync of a host has been pending; zero if there is none.
 pub fn longest_disk_wait(host: &Host) -> std::time::Duration {
     host.env.disk.counts.pending.longest_wait()
+}
+
+/// The time that each of the latest few syncs of the log has taken at least. One slow sync does not
+/// raise it.
+pub fn usual_sync_time(host: &Host) -> std::time::Duration {
+    crate::lock(&host.env.disk.counts.latest_syncs).iter().copied().min().unwrap_or_default()
 }
 
 /// Checks a certificate as the node does when it starts.

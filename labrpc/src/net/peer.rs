@@ -6,6 +6,7 @@ use super::connection::{self, Side};
 use super::entropy::entropy;
 use super::env::NetEnv;
 use super::handshake::{self, HandshakeError, Remote};
+use super::listener::check_user;
 use super::local_link;
 use super::rate_limiter::RateLimiter;
 use super::router::Outbox;
@@ -18,6 +19,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::net::TcpStream;
+use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
 
 /// Counters of a peer. They persist when its address changes.
@@ -142,8 +144,21 @@ async fn connect(
         let stream = TcpStream::connect(address).await.map_err(HandshakeError::Unreachable)?;
         connection::configure_socket(&stream, env.limits.unanswered)?;
         let (mut stream, peer_cert) = tls::prepare_outgoing(env.tls.as_ref(), stream).await?;
-        let remote =
-            handshake::dial(&mut stream, &env.identity, id, peer_cert.as_ref(), entropy()).await?;
+        // Another user may have taken the port of a stopped node. But root administers all nodes.
+        let is_administrator = !tls::is_node(env.id) && rustix::process::geteuid().is_root();
+        let mut user = Ok(());
+        let inspect = |stream: &Stream| match stream {
+            Either::Left(socket) if !is_administrator => user = check_user(env, socket),
+            _ => {}
+        };
+        let cert = peer_cert.as_ref();
+        let dialled =
+            handshake::dial_timed(&mut stream, &env.identity, id, cert, entropy(), inspect).await;
+        if let Ok(_) | Err(HandshakeError::Refused { .. }) = dialled {
+            user?;
+        }
+        let (remote, round_trip) = dialled?;
+        env.distances.set(id, round_trip);
         Ok((stream, remote))
     };
     tokio::time::timeout(timeout, dialled).await.unwrap_or(Err(HandshakeError::Timeout(timeout)))

@@ -83,6 +83,14 @@ impl SimEnv {
         tasks::spawn(&self.shared, &driver, Some(activity), task);
     }
 
+    pub fn wall_time(&self) -> std::time::Duration {
+        /// Each run begins at this wall-clock time, in nanoseconds: in the year 2020.
+        const START: u64 = 1_600_000_000_000_000_000;
+        let world = self.shared.lock();
+        let offset = world.nodes[self.boot_id.node.slot()].wall_clock_offset;
+        std::time::Duration::from_nanos((START + world.now).saturating_add_signed(offset))
+    }
+
     pub fn wall_clock_offset(&self) -> i64 {
         self.shared.lock_without_time().nodes[self.boot_id.node.slot()].wall_clock_offset
     }

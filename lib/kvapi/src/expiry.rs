@@ -1,13 +1,13 @@
 //! Time to live. The log decides when a key expires: no replica reads a clock to apply an entry.
 //!
 //! While a key has a time to live, the leader measures the passing time and proposes it as a
-//! [`ClockTick`]. Time passes unmeasured while a store has no leader or moves to another group. So
-//! a key can expire late.
+//! [`ClockTick`]. The sharded store also adds the time in which a shard had no leader, as far as
+//! the wall clocks of a majority confirm it.
 //!
 //! **The bound on early expiry.** Let the clocks of the servers run at most `r` times as fast as
 //! true time. Then a key with time to live `t` lives at least `t / r` from the start of the
 //! operation that set it. Each forward jump of a leader's clock shortens `t` by at most
-//! [`MAX_TICK`], however far the clock jumps. The wall clocks of the servers do not matter.
+//! [`MAX_TICK`], however far the clock jumps. One wrong wall clock in a group does not matter.
 
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -16,7 +16,7 @@ use std::time::Duration;
 pub const TICK_INTERVAL: Duration = Duration::from_millis(200);
 /// A leader ticks sooner if a key is due or has a new time to live, but not more often than this.
 pub const MIN_TICK: Duration = Duration::from_millis(10);
-/// A tick advances the clock by at most this much, whatever the leader's clock shows.
+/// The leader's clock alone makes a tick advance the store's clock by at most this much.
 pub const MAX_TICK: Duration = Duration::from_millis(250);
 /// A longer time to live counts as this one: about a thousand years.
 pub const MAX_TTL_MILLIS: u64 = 1_000 * 365 * 86_400 * 1_000;

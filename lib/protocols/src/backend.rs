@@ -50,6 +50,11 @@ pub trait Backend: Sync {
     /// What a client with this password may do. `None`: the client has given no password.
     fn permission(&self, password: Option<&[u8]>) -> Permission;
 
+    /// Whether there is a password, even if this client needs none.
+    fn has_password(&self) -> bool {
+        self.permission(None) != Permission::Write
+    }
+
     /// The owner of each shard in the latest known configuration, shard 0 first.
     fn owners(&self) -> Vec<Option<ShardOwner>>;
 
@@ -60,6 +65,12 @@ pub trait Backend: Sync {
 
     /// Whether the owner of a shard is [`Availability::Down`].
     fn is_down(&self, _shard: u32) -> bool {
+        false
+    }
+
+    /// Whether the nodes may disagree about the owner of a shard. A redirection could then lead
+    /// back to this node, so the node forwards the commands for the shard.
+    fn is_moving(&self, _shard: u32) -> bool {
         false
     }
 

@@ -13,6 +13,6 @@ mod file;
 
 #[cfg(unix)]
 pub use file::{
-    FileDraft, RereadableInput, STANDARD_INPUT, STANDARD_OUTPUT, WriteRule, is_draft,
-    is_standard_output, is_stream, open_input, write_file, write_file_as,
+    FileDraft, RereadableInput, STANDARD_INPUT, STANDARD_OUTPUT, WriteRule, hide_from_others,
+    is_draft, is_standard_output, is_stream, make_private, open_input, write_file, write_file_as,
 };

@@ -1,13 +1,16 @@
 //! The file of a backup: a sequence of [checksummed frames](labgob::frame), each with its number
-//! and one part. The parts are a header, any number of keys, and an end.
+//! and one part. The parts are a header, the protection of the store, any number of keys, and an
+//! end.
 
-use super::neighbors::{disk_of, neighbors};
+use super::neighbors::{are_on_one_device, disk_of, neighbors};
 use super::ring::RingSummary;
 use super::{BackupError, Coverage, Summary};
 use crate::client::Client;
 use crate::cluster::status::DiskSpace;
 use crate::files::format::describe_newer;
+use crate::files::{DISK, Protection};
 use crate::migrate;
+use crate::ring::RingFile;
 use bytes::Bytes;
 use labgob::frame::{self, FrameError};
 use serde::{Deserialize, Serialize};
@@ -21,26 +24,27 @@ use userio::{FileDraft, WriteRule, is_stream, open_input};
 
 /// The header is this text, followed by the version of the format.
 const HEADER: &str = "shardlab backup ";
-const FORMAT: u32 = 3;
+const FORMAT: u32 = 4;
 const RING_HEADER: &str = "shardlab ring backup ";
-const RING_FORMAT: u32 = 1;
+const RING_FORMAT: u32 = 2;
 /// A part ends after this many keys or bytes. So it fits into one transaction.
 const PART_KEYS: usize = 1 << 10;
 const PART_BYTES: usize = 1 << 20;
-/// What a backup leaves free on the disk of a node, so that the node can still log and restart.
-const NODE_RESERVE: u64 = 4 << 20;
 
 #[derive(Serialize, Deserialize)]
 pub enum Part {
     Header(String),
-    Keys(Vec<SavedKey>),
-    // A part is encoded with the position of its variant. Only `migrate` reads these two.
+    // A part is encoded with the position of its variant. Only `migrate` reads these three.
+    Reserved1(Reserved),
     Reserved2(Reserved),
     Reserved3(Reserved),
     /// The keys of a ring, each with its siblings and their past.
     Objects(Vec<(Bytes, Object)>),
     RingEnd(RingSummary),
     End(Summary, Inventory),
+    Keys(Vec<SavedKey>),
+    /// Only as the second part.
+    Protection(Protection),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -74,21 +78,37 @@ impl BackupWriter {
         draft: &Path,
         path: &Path,
     ) -> Result<BackupWriter, BackupError> {
-        let writer = BackupWriter::with_header(draft, format!("{HEADER}{FORMAT}"))?;
+        let writer =
+            BackupWriter::with_header(draft, format!("{HEADER}{FORMAT}"), client.protection())?;
         let neighbors = neighbors(client, draft).await;
         let neighbor = neighbors.first().map(|it| (it.name.clone(), disk_of(it)));
         Ok(BackupWriter { path: path.into(), neighbor, ..writer })
     }
 
-    pub fn for_ring(path: &Path) -> Result<BackupWriter, BackupError> {
-        BackupWriter::with_header(path, format!("{RING_HEADER}{RING_FORMAT}"))
+    /// Like [`BackupWriter::create`], for a ring.
+    pub fn for_ring(
+        ring: &RingFile,
+        draft: &Path,
+        path: &Path,
+    ) -> Result<BackupWriter, BackupError> {
+        let header = format!("{RING_HEADER}{RING_FORMAT}");
+        let writer = BackupWriter::with_header(draft, header, ring.protection())?;
+        let mut disks =
+            ring.members().map(|it| (it.id.to_string(), ring.data_dir(it.id).join(DISK)));
+        let neighbor = disks.find(|(_, disk)| are_on_one_device(disk, draft));
+        Ok(BackupWriter { path: path.into(), neighbor, ..writer })
     }
 
-    fn with_header(path: &Path, header: String) -> Result<BackupWriter, BackupError> {
+    fn with_header(
+        path: &Path,
+        header: String,
+        protection: Protection,
+    ) -> Result<BackupWriter, BackupError> {
         let file = File::create(path).map_err(file_error(path))?;
         let position = Position::default();
         let mut writer = BackupWriter { path: path.into(), file, position, neighbor: None };
         writer.write(&Part::Header(header))?;
+        writer.write(&Part::Protection(protection))?;
         Ok(writer)
     }
 
@@ -116,7 +136,7 @@ impl BackupWriter {
 
     fn check_space(&self, bytes: u64) -> Result<(), BackupError> {
         let Some((node, dir)) = &self.neighbor else { return Ok(()) };
-        if DiskSpace::of(dir).is_none_or(|space| space.free >= bytes + NODE_RESERVE) {
+        if !DiskSpace::would_fill(dir, bytes) {
             return Ok(());
         }
         let advice = match is_stream(&self.path) {
@@ -155,7 +175,7 @@ pub async fn through_draft<T, E: From<BackupError>, F: Future<Output = Result<T,
     path: &Path,
     write: impl FnOnce(PathBuf) -> F,
 ) -> Result<T, E> {
-    let draft = FileDraft::begin(WriteRule::Precious, path).map_err(file_error(path))?;
+    let draft = FileDraft::begin(WriteRule::Private, path).map_err(file_error(path))?;
     let result = write(draft.path().into()).await?;
     draft.finish().map_err(file_error(path))?;
     Ok(result)
@@ -170,6 +190,8 @@ pub struct BackupReader {
     path: PathBuf,
     file: BufReader<File>,
     parts: u64,
+    /// Nothing until the second part is read, and in the formats that do not record it.
+    protection: Protection,
 }
 
 impl BackupReader {
@@ -196,7 +218,8 @@ impl BackupReader {
         (other_header, advice): (&str, &str),
     ) -> Result<BackupReader, BackupError> {
         let file = BufReader::new(open_input(path).map_err(file_error(path))?);
-        let mut reader = BackupReader { path: path.into(), file, parts: 0 };
+        let mut reader =
+            BackupReader { path: path.into(), file, parts: 0, protection: Protection::default() };
         let format = match reader.next_part()? {
             Part::Header(text) if text.starts_with(other_header) => {
                 return Err(file_error(path)(io::Error::other(advice)));
@@ -227,22 +250,54 @@ impl BackupReader {
 
     pub fn next_part(&mut self) -> Result<Part, BackupError> {
         let (mut bytes, number) = (Vec::new(), self.parts);
-        let payload = loop {
-            match frame::parse(&bytes, labgob::LIMIT as usize) {
-                Ok(frame) => break frame.payload,
-                Err(FrameError::Incomplete { missing }) => {
-                    let read = (&mut self.file).take(missing as u64).read_to_end(&mut bytes);
-                    if read.map_err(file_error(&self.path))? < missing {
-                        return Err(self.damaged(format!("it ends early, in part {number}")));
-                    }
+        let payload =
+            match read_frame(&mut self.file, &mut bytes).map_err(file_error(&self.path))? {
+                Ok(()) => &bytes[frame::HEADER..],
+                Err(FrameError::Incomplete { .. }) => {
+                    return Err(self.damaged(format!("it ends early, in part {number}")));
                 }
                 Err(error) => return Err(self.damaged(format!("part {number}: {error}"))),
-            }
-        };
+            };
         self.parts += 1;
         match labgob::decode(payload).ok().or_else(|| migrate::backup::upgrade(payload)) {
+            Some((1, Part::Protection(protection))) if number == 1 => {
+                self.protection = protection;
+                self.next_part()
+            }
             Some((found, part)) if found == number => Ok(part),
             _ => Err(self.damaged(format!("part {number} is missing"))),
+        }
+    }
+}
+
+/// Reads one frame into the empty `bytes`, or as much as it takes to see that there is none.
+fn read_frame(input: &mut impl Read, bytes: &mut Vec<u8>) -> io::Result<Result<(), FrameError>> {
+    loop {
+        match frame::parse(bytes, labgob::LIMIT as usize).map(drop) {
+            Ok(()) => return Ok(Ok(())),
+            Err(FrameError::Incomplete { missing })
+                if input.take(missing as u64).read_to_end(bytes)? == missing => {}
+            Err(error) => return Ok(Err(error)),
+        }
+    }
+}
+
+/// Copies a backup from a pipe into the file `path`. The copy ends with the first damaged part, so
+/// that endless input is refused as quickly as a damaged file, and in the same words.
+///
+/// # Errors
+/// If the copy would fill its disk, or the error of the operating system.
+pub fn stage(input: File, path: &Path) -> io::Result<()> {
+    let (mut input, mut copy) = (BufReader::new(input), File::create(path)?);
+    loop {
+        let mut bytes = Vec::new();
+        let is_whole = read_frame(&mut input, &mut bytes)?.is_ok();
+        if DiskSpace::would_fill(path, bytes.len() as u64) {
+            return Err(io::Error::new(io::ErrorKind::StorageFull, "it would fill the disk"));
+        }
+        copy.write_all(&bytes)?;
+        if !is_whole {
+            return Ok(());
         }
     }
 }
@@ -257,7 +312,9 @@ pub fn examine(path: &Path) -> Result<Coverage, BackupError> {
         match reader.next_part()? {
             Part::Keys(keys) => count(&mut counted, &keys),
             Part::End(summary, inventory) => break (summary, inventory),
-            Part::Header(_) => return Err(reader.damaged("it has two headers")),
+            Part::Header(_) | Part::Protection(_) => {
+                return Err(reader.damaged("it has two headers"));
+            }
             Part::Objects(_) | Part::RingEnd(_) => return Err(reader.damaged("it mixes stores")),
         }
     };
@@ -288,4 +345,13 @@ pub fn examine_complete(path: &Path) -> Result<Coverage, BackupError> {
         return Err(file_error(path)(io::Error::other("it is a partial backup")));
     }
     Ok(coverage)
+}
+
+/// How the store was protected from which a backup of either kind comes.
+///
+/// # Errors
+/// As for [`examine`].
+pub fn protection_of_backup(path: &Path) -> Result<Protection, BackupError> {
+    let mut reader = BackupReader::open(path).or_else(|_| BackupReader::for_ring(path))?;
+    reader.next_part().map(|_| reader.protection)
 }

@@ -2,7 +2,8 @@
 //!
 //! A backup has each shard as it was at one instant after the backup began. Transactions stay
 //! within a shard, so it has each of them completely or not at all. It keeps keys, values, flags
-//! and times to live. Versions, revisions and sessions start again in the restored cluster.
+//! and the ends of times to live. Versions, revisions and sessions start again in the restored
+//! cluster.
 
 pub(crate) mod file;
 pub(crate) mod neighbors;
@@ -11,7 +12,7 @@ pub(crate) mod restoring;
 pub mod ring;
 mod saving;
 
-pub use file::{examine, verify};
+pub use file::{examine, stage, verify};
 pub use restoring::restore;
 pub use saving::{save, save_available};
 

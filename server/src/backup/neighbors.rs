@@ -19,15 +19,19 @@ pub(super) fn disk_of(node: &NodeInfo) -> PathBuf {
     Path::new(&node.data_dir).join(DISK)
 }
 
+pub(super) fn are_on_one_device(one: &Path, other: &Path) -> bool {
+    let device = |path: &Path| path.metadata().ok().map(|it| it.dev());
+    device(one).is_some_and(|it| Some(it) == device(other))
+}
+
 pub(super) async fn neighbors(client: &Client, file: &Path) -> Vec<NodeInfo> {
     client.refresh_registry(REPLY_TIMEOUT).await;
-    let device = |path: &Path| path.metadata().ok().map(|it| it.dev());
     let is_neighbor = |node: &NodeInfo| {
         let dir = Path::new(&node.data_dir);
         // A node on another machine may report a path that exists here too.
         let owner = read_identity(dir).ok().flatten();
         owner.is_some_and(|it| it.cluster == client.cluster_id() && it.node == node.id)
-            && device(&disk_of(node)) == device(file)
+            && are_on_one_device(&disk_of(node), file)
     };
     client.nodes().into_iter().filter(is_neighbor).collect()
 }

@@ -9,16 +9,17 @@ use shardlab::shardmaster::{ShardId, shard_of};
 use std::collections::BTreeSet;
 use std::path::Path;
 
-/// Writes all keys of a backup to a cluster. What was left of a time to live begins now.
+/// Writes all keys of a backup to a cluster. Returns how many it has left out, because they have
+/// expired.
 ///
 /// # Errors
 /// [`BackupError`]. The cluster then has a part of the keys.
-pub async fn restore(client: &Client, path: &Path) -> Result<(), BackupError> {
-    restore_keys(client, path, &|_| true).await.map(drop)
+pub async fn restore(client: &Client, path: &Path) -> Result<u64, BackupError> {
+    restore_keys(client, path, &|_| true).await.map(|(_, expired)| expired)
 }
 
-/// Like [`restore`], but only for the `wanted` ones of this many `shards`. Counts their keys and
-/// bytes.
+/// Like [`restore`], but only for the `wanted` ones of this many `shards`. Also counts their
+/// keys and bytes.
 ///
 /// # Errors
 /// As for [`restore`].
@@ -26,7 +27,7 @@ pub async fn restore_shards(
     client: &Client,
     path: &Path,
     (wanted, shards): (&BTreeSet<ShardId>, u32),
-) -> Result<Summary, BackupError> {
+) -> Result<(Summary, u64), BackupError> {
     restore_keys(client, path, &|key| wanted.contains(&shard_of(key, shards))).await
 }
 
@@ -40,7 +41,7 @@ fn restore_keys<'a>(
     client: &'a Client,
     path: &'a Path,
     is_wanted: &'a (dyn Fn(&[u8]) -> bool + Sync),
-) -> BoxFuture<'a, Result<Summary, BackupError>> {
+) -> BoxFuture<'a, Result<(Summary, u64), BackupError>> {
     Box::pin(async move {
         let mut counted = Summary::default();
         let mut reader = BackupReader::open(path)?;
@@ -50,10 +51,17 @@ fn restore_keys<'a>(
                 count(&mut counted, &keys);
                 Some(Ok(keys))
             }
-            Ok(Part::Objects(_) | Part::RingEnd(_) | Part::Header(_) | Part::End(..)) => None,
+            Ok(
+                Part::Objects(_)
+                | Part::RingEnd(_)
+                | Part::Header(_)
+                | Part::End(..)
+                | Part::Protection(_),
+            ) => None,
             Err(error) => Some(Err(error)),
         });
-        client.procedures().restore(parts, |error| BackupError::Client(error.into())).await?;
-        Ok(counted)
+        let expired =
+            client.procedures().restore(parts, |error| BackupError::Client(error.into())).await?;
+        Ok((counted, expired))
     })
 }

@@ -69,7 +69,8 @@ fn save_boxed<'a>(
         let lww_prefixes = file.lww_prefixes.iter().cloned().collect();
         let mut summary = RingSummary { ring: file.ring, lww_prefixes, keys: 0, bytes: 0 };
         let write = |draft: PathBuf| async move {
-            let (mut writer, mut part, mut size) = (BackupWriter::for_ring(&draft)?, Vec::new(), 0);
+            let (mut writer, mut part, mut size) =
+                (BackupWriter::for_ring(file, &draft, path)?, Vec::new(), 0);
             let save = |objects: Vec<(Bytes, Object)>| {
                 summary.count(&objects);
                 for (key, object) in objects {

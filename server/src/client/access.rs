@@ -121,6 +121,9 @@ impl From<ClusterError> for ClientError {
             ClusterError::NoMajority { group, running, servers } => {
                 ClientError::NoMajority { group, running, servers }
             }
+            ClusterError::NumberTaken(_) | ClusterError::StillLeaving(_) | ClusterError::NoTime => {
+                ClientError::NotReady(error.to_string())
+            }
             ClusterError::Refused(refusal) => refusal.into(),
         }
     }

@@ -3,7 +3,7 @@
 //! A program may pass the number in an `ETag` of HTTP wherever a version is expected. The two
 //! ranges of numbers do not overlap.
 
-use super::{Client, ClientError, Incarnation};
+use super::{Client, ClientError, Consistency, Incarnation, ReadResult};
 use bytes::Bytes;
 use kvapi::{OpKind, OpStatus, Precondition, Txn, TxnOp, TxnReply};
 use shardlab::kvraft::{Expect, KvCommand, KvReply};
@@ -12,6 +12,11 @@ use std::ops::Range;
 
 /// The numbers that are entity tags. No version gets so large.
 pub(crate) const ENTITY_TAGS: Range<u64> = Incarnation::LIMIT..Incarnation::LIMIT << 2;
+
+/// The tag of the value that was written at this revision.
+pub(crate) fn entity_tag(incarnation: Incarnation, value_revision: u64) -> u64 {
+    incarnation.unique(value_revision).wrapping_add(ENTITY_TAGS.start)
+}
 
 /// The result of a compare-and-set.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -24,6 +29,21 @@ pub enum CasResult {
 }
 
 impl Client {
+    /// Like [`Client::read_with`], but also returns the number in the key's `ETag`. In contrast to
+    /// a version, it never comes back after a delete.
+    ///
+    /// # Errors
+    /// As for [`Client::read_with`].
+    pub async fn read_with_tag(
+        &self,
+        key: Bytes,
+        consistency: Consistency,
+    ) -> Result<(ReadResult, u64), ClientError> {
+        let incarnation = self.incarnation().await?;
+        let (found, revision) = self.read_with_revision(key, consistency).await?;
+        Ok((found, entity_tag(incarnation, revision)))
+    }
+
     /// Sets the value of a key if the key meets the condition (compare-and-set). In place of a
     /// version, the condition may have the number in an `ETag` of HTTP.
     ///

@@ -35,7 +35,7 @@ mod transact;
 mod watch;
 
 pub use cas::CasResult;
-pub(crate) use cas::ENTITY_TAGS;
+pub(crate) use cas::{ENTITY_TAGS, entity_tag};
 pub use handover::{HandoverGoal, PendingHandover};
 pub(crate) use incarnation::Incarnation;
 pub use read::ReadResult;
@@ -44,7 +44,7 @@ pub use watch::{InvalidCursor, Watch, WatchCursor, WatchError, WatchEvent};
 
 use crate::cluster::config::NodeRole;
 use crate::cluster::registry::Registry;
-use crate::files::{ConfigError, read_secret, read_tls};
+use crate::files::{ConfigError, Protection, read_secret, read_tls};
 use bytes::Bytes;
 use clerks::{BusyClerk, Clerks, Purpose};
 use futures::future::BoxFuture;
@@ -58,10 +58,10 @@ use shardlab::shardmaster::{self, ConfigNum, GroupId, Refusal, ShardConfig, Shar
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, Mutex, OnceLock};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Timeout for the handshake with an endpoint, and again for the first exchange of registries.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long an endpoint may be silent before the client also tries the next one.
 const HEAD_START: Duration = Duration::from_millis(100);
 
@@ -119,7 +119,7 @@ pub enum ClientError {
     #[error(transparent)]
     Write(#[from] Failure),
     /// The key or value exceeds its limit. The operation was not executed.
-    #[error(transparent)]
+    #[error("{}", describe_excess(.0))]
     TooLarge(#[from] TooLarge),
     /// A counter cannot change, for this reason. The key keeps its value.
     #[error("not executed: {0}")]
@@ -131,9 +131,24 @@ pub enum ClientError {
     /// unchanged.
     #[error("{}", ClusterError::NoMajority { group: *.group, running: *.running, servers: *.servers })]
     NoMajority { group: GroupId, running: usize, servers: usize },
+    /// The cluster is in no state for the command, for this reason. It was not executed.
+    #[error("{0}")]
+    NotReady(String),
     /// The controller rejected the command. The configuration is unchanged.
     #[error(transparent)]
     Refused(#[from] Refusal),
+}
+
+/// Names what is too large. No two limits of a request are equal.
+fn describe_excess(excess @ TooLarge { size, limit }: &TooLarge) -> String {
+    let (what, unit) = match *limit as usize {
+        kvapi::MAX_KEY => ("key", "bytes"),
+        kvapi::MAX_VALUE => ("value", "bytes"),
+        kvapi::MAX_BATCH_OPS => ("request", "operations"),
+        kvapi::MAX_BATCH_BYTES => ("request", "bytes"),
+        _ => return excess.to_string(),
+    };
+    format!("the {what} is too large: it has {size} {unit}, and the limit is {limit}")
 }
 
 impl ClientError {
@@ -150,6 +165,7 @@ impl ClientError {
             | ClientError::NoOwner
             | ClientError::TooLarge(_)
             | ClientError::Counter(_)
+            | ClientError::NotReady(_)
             | ClientError::NoMajority { .. }
             | ClientError::Refused(_) => false,
         }
@@ -214,6 +230,7 @@ impl Client {
     ) -> BoxFuture<'a, Result<Result<Client, String>, ClientError>> {
         Box::pin(async move {
             let timeout = CONNECT_TIMEOUT.min(options.timeout);
+            let start = Instant::now();
             let peer = match probe(endpoint, options.tls.as_ref(), timeout).await {
                 Ok(peer) => peer,
                 Err(error) => return Ok(Err(error.to_string())),
@@ -235,7 +252,8 @@ impl Client {
             let host = start_host(peer.cluster, peers, options)?;
             let env = host.env();
             let registry = Registry::default();
-            let deadline = env.now() + timeout;
+            // A connection takes more round trips than the probe did.
+            let deadline = env.now() + timeout + 3 * start.elapsed();
             while !registry.exchange(&host, peer.node, Vec::new()).await {
                 let reason = host.unreachable_reason(peer.node);
                 if reason.is_some() || env.now() >= deadline {
@@ -274,6 +292,16 @@ impl Client {
             incarnation: OnceLock::new(),
             options: Some(options.clone()),
         })
+    }
+
+    /// How the cluster protects its node ports.
+    pub fn protection(&self) -> Protection {
+        let has =
+            |credential: fn(&ClientOptions) -> bool| self.options.as_ref().is_some_and(credential);
+        Protection {
+            has_secret: has(|it| it.secret.is_some()),
+            has_tls: has(|it| it.tls.is_some()),
+        }
     }
 
     pub fn cluster_id(&self) -> u64 {

@@ -6,6 +6,7 @@
 //! shards = 16                    # cannot change after the first start
 //! format = 2                     # optional: the version of this format
 //! secret_file = "secret"         # optional: a secret that all nodes and clients share
+//! election_timeout_ms = 300      # optional: how long followers wait for their leader
 //! this_node = "g1-1"             # optional: the node that `node start` runs without --name
 //!
 //! [storage]                      # optional: where groups keep their keys
@@ -155,6 +156,8 @@ pub struct ClusterConfig {
     pub redis: RedisConfig,
     pub memcached: MemcachedConfig,
     pub storage: StorageConfig,
+    /// The shortest election timeout, if it is not the default.
+    pub election_timeout_ms: Option<u64>,
     /// The node that `node start` runs without `--name`.
     pub this_node: Option<String>,
     pub nodes: BTreeMap<NodeId, NodeConfig>,
@@ -174,6 +177,7 @@ impl ClusterConfig {
             redis: RedisConfig::default(),
             memcached: MemcachedConfig::default(),
             storage: StorageConfig::default(),
+            election_timeout_ms: None,
             this_node: None,
             nodes: BTreeMap::new(),
             removed: BTreeMap::new(),
@@ -285,6 +289,11 @@ impl ClusterConfig {
             ));
         }
         self.storage.check()?;
+        if let Some(millis) = self.election_timeout_ms.filter(|it| !(50..=60_000).contains(it)) {
+            return Err(format!(
+                "`election_timeout_ms` is {millis}: use a number from 50 to 60000"
+            ));
+        }
         if let Some(name) = &self.this_node
             && self.find(name).is_none()
         {
@@ -389,6 +398,11 @@ impl ClusterConfig {
         groups.sort_unstable();
         groups.dedup();
         groups
+    }
+
+    /// Whether the cluster has a secret or TLS. Then each of its ports demands credentials.
+    pub fn is_protected(&self) -> bool {
+        self.secret_file.is_some() || self.tls.is_some()
     }
 
     /// Reads the shared secret, if the cluster has one. Fails if the file is unreadable or the

@@ -291,7 +291,7 @@ mod tests {
             let error = run(&path, &other).unwrap_err().to_string();
             assert!(error.contains(expected), "{error}");
         }
-        for (format, expected) in [(1, "cluster upgrade"), (4, "format 4 of a newer release")] {
+        for (format, expected) in [(1, "cluster upgrade"), (5, "format 5 of a newer release")] {
             fs::write(path.join(IDENTITY), format!("format = {format}\nother = 1")).unwrap();
             let error = run(&path, &identity(7, 1)).unwrap_err().to_string();
             assert!(error.contains(expected) && !error.contains("replace"), "{error}");

@@ -3,12 +3,15 @@
 
 use super::admin::{self, AdminReply, AdminRequest};
 use bytesize::ByteSize;
+use futures::future::join_all;
 use labrpc::{Env, NodeId};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 /// A disk has stalled if a write or sync has been pending for this long.
 const STALL_TIME: Duration = Duration::from_secs(3);
+/// A disk is slow if each of its latest syncs has taken this long.
+const SLOW_TIME: Duration = Duration::from_millis(250);
 /// With less space for new data, a node has practically none.
 const FULL_BYTES: u64 = 1 << 10;
 /// With less space for new data, a node may refuse the largest writes.
@@ -22,6 +25,14 @@ pub(crate) fn is_low_on_space(for_data: u64, total: u64) -> bool {
     for_data < (total / 20).clamp(REFUSING_BYTES, AMPLE_BYTES)
 }
 
+/// For a stalled disk, how long its oldest write or sync has been pending. For any other, a shorter
+/// time that its latest syncs have taken at least.
+pub(crate) fn wait_millis(pending: Duration, usual_sync: Duration) -> u64 {
+    let below_stall = STALL_TIME - Duration::from_millis(1);
+    let wait = if pending >= STALL_TIME { pending } else { usual_sync.min(below_stall) };
+    wait.as_millis() as u64
+}
+
 /// What a node says about its disk. It is part of the wire format.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct DiskReport {
@@ -29,8 +40,8 @@ pub(crate) struct DiskReport {
     pub dir: String,
     /// `None` if the file system tells no size.
     pub space: Option<SpaceReport>,
-    /// How long the oldest write or sync has been pending.
-    pub pending_millis: u64,
+    /// See [`wait_millis`].
+    pub wait_millis: u64,
 }
 
 /// In bytes.
@@ -46,6 +57,7 @@ pub(crate) struct SpaceReport {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum DiskCondition {
     Good,
+    Slow,
     Low,
     /// The node may refuse writes.
     Refusing,
@@ -66,6 +78,7 @@ impl DiskReport {
             _ if self.stall().is_some() => DiskCondition::Stalled,
             _ if self.may_refuse_writes() => DiskCondition::Refusing,
             Some(space) if is_low_on_space(space.for_data, space.total) => DiskCondition::Low,
+            _ if self.slowness().is_some() => DiskCondition::Slow,
             _ => DiskCondition::Good,
         }
     }
@@ -76,12 +89,21 @@ impl DiskReport {
 
     /// What is wrong with the disk, one line for each problem.
     pub(crate) fn problems(&self) -> impl Iterator<Item = String> {
-        self.stall().into_iter().chain(self.shortage())
+        [self.stall(), self.shortage(), self.slowness()].into_iter().flatten()
+    }
+
+    pub(crate) fn slowness(&self) -> Option<String> {
+        let DiskReport { name, dir, wait_millis, .. } = self;
+        (SLOW_TIME..STALL_TIME).contains(&Duration::from_millis(*wait_millis)).then(|| {
+            format!(
+                "{name} has a slow disk: its latest syncs in `{dir}` took {wait_millis} ms or more"
+            )
+        })
     }
 
     pub(crate) fn stall(&self) -> Option<String> {
         let DiskReport { name, dir, .. } = self;
-        let pending = Duration::from_millis(self.pending_millis);
+        let pending = Duration::from_millis(self.wait_millis);
         let seconds = pending.as_secs();
         (pending >= STALL_TIME).then(|| {
             format!(
@@ -110,9 +132,32 @@ impl DiskReport {
     }
 }
 
+/// The problems of the disks of these nodes, one line for each.
+pub async fn ask_for_disk_problems(
+    env: &Env,
+    nodes: impl IntoIterator<Item = NodeId>,
+    timeout: Duration,
+) -> Vec<String> {
+    let reports = join_all(nodes.into_iter().map(|node| DiskReport::ask(env, node, timeout))).await;
+    reports.iter().flatten().flat_map(DiskReport::problems).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_disk_is_slow_by_its_usual_syncs_and_stalled_by_one_pending_call() {
+        let condition = |pending, usual| {
+            let wait_millis =
+                wait_millis(Duration::from_millis(pending), Duration::from_millis(usual));
+            DiskReport { name: "S1".into(), dir: "d".into(), space: None, wait_millis }.condition()
+        };
+        assert_eq!(condition(2_000, 5), DiskCondition::Good);
+        assert_eq!(condition(0, 300), DiskCondition::Slow);
+        assert_eq!(condition(0, 9_000), DiskCondition::Slow);
+        assert_eq!(condition(3_000, 5), DiskCondition::Stalled);
+    }
 
     #[test]
     fn a_large_disk_is_not_low_on_space_with_gigabytes_left() {

@@ -28,6 +28,8 @@ struct TomlConfig {
     #[serde(skip_serializing_if = "Option::is_none")]
     secret_file: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    election_timeout_ms: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     this_node: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     tls: Option<TomlTls>,
@@ -136,6 +138,7 @@ impl ClusterConfig {
             shards,
             format: _,
             secret_file,
+            election_timeout_ms,
             this_node,
             tls,
             http,
@@ -164,6 +167,7 @@ impl ClusterConfig {
             grpc,
             redis,
             memcached,
+            election_timeout_ms,
             this_node,
             ..new
         };
@@ -250,6 +254,7 @@ impl ClusterConfig {
             shards: self.shards,
             format: None,
             secret_file: self.secret_file.as_deref().map(relative),
+            election_timeout_ms: self.election_timeout_ms,
             this_node: self.this_node.clone(),
             storage: self.storage,
             tls: self.tls.as_ref().map(|files| TomlTls {

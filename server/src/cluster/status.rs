@@ -55,7 +55,15 @@ pub struct DiskSpace {
     pub total: u64,
 }
 
+/// What a backup or a recording leaves free, so that a node on the same disk can log and restart.
+const NODE_RESERVE: u64 = 4 << 20;
+
 impl DiskSpace {
+    /// Whether this many further bytes would take the reserve of the file system of `path`.
+    pub(crate) fn would_fill(path: &Path, bytes: u64) -> bool {
+        DiskSpace::of(path).is_some_and(|space| space.free < bytes + NODE_RESERVE)
+    }
+
     /// Returns the space for the files of the node with this data directory. They may have a file
     /// system of their own.
     pub(crate) fn of(dir: &Path) -> Option<DiskSpace> {

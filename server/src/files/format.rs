@@ -8,8 +8,9 @@ use userio::text::{self, TextLimits};
 pub(crate) const FORMAT: u32 = 2;
 /// The format of a cluster's data directories. Raise it with any change that an earlier release
 /// cannot read, also inside logs, snapshots and engines: a node would take those for damage. Format
-/// 3 is format 2 with extended operations in the log, and with format 2 of the disk engine.
-pub(crate) const NODE_FORMAT: u32 = 3;
+/// 3 is format 2 with extended operations in the log, and with format 2 of the disk engine. Format
+/// 4 adds stamps to ticks, and fingerprints to receipts.
+pub(crate) const NODE_FORMAT: u32 = 4;
 /// The format of a ring's data directories. Format 3 adds checkpoints and stamps to the log.
 pub(crate) const RING_FORMAT: u32 = 3;
 

@@ -83,7 +83,8 @@ fn of_group(command: &GroupCommand) -> String {
         GroupCommand::ClientOnce { token, command } => {
             format!("{} with token {}", of_client(command), start(token))
         }
-        GroupCommand::Ticks(ticks) => {
+        GroupCommand::EnableStamps => "enable stamps".into(),
+        GroupCommand::Ticks(ticks) | GroupCommand::StampedTicks { ticks, .. } => {
             let ticks = ticks.iter().map(|(shard, tick)| format!("{shard} {}", of_tick(tick)));
             format!("tick {}", ticks.collect::<Vec<_>>().join(", "))
         }

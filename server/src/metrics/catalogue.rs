@@ -393,6 +393,9 @@ pub(super) const METRICS: &[Metric] = &[
         by([(env!("CARGO_PKG_VERSION"), 1)])
     })
     .with_labels(&["version"]),
+    counter("shardlab_log_lines_dropped_total", "Log lines that nobody read in time.", |_| {
+        optional(Some(crate::log_queue::DROPPED_LINES.load(std::sync::atomic::Ordering::Relaxed)))
+    }),
     counter("process_cpu_seconds_total", "CPU time of the process.", |from| {
         optional(from.system.cpu_time)
     }),

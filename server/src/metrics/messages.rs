@@ -10,7 +10,7 @@ use labrpc::Kind;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use shardlab::raft::message::kind;
-use shardlab::rsm::message::{EXPORT, ROOM};
+use shardlab::rsm::message::{CLOCK, EXPORT, ROOM};
 use shardlab::rsm::{Kinds, Request, Response};
 use shardlab::shardkv;
 use shardlab::shardmaster::{self, GroupId, MasterCommand, MasterQuery, MasterReply};
@@ -32,7 +32,10 @@ pub(crate) fn kinds() -> Vec<Kind> {
     ];
     let services = [shardkv::KINDS, shardmaster::KINDS].into_iter().flat_map(of_service);
     let Kinds { operate, query, .. } = shardkv::MIGRATION_KINDS;
-    raft.into_iter().chain(services).chain([operate, query, EXPORT, ROOM, admin::KIND]).collect()
+    raft.into_iter()
+        .chain(services)
+        .chain([operate, query, EXPORT, ROOM, CLOCK, admin::KIND])
+        .collect()
 }
 
 fn of_service(Kinds { register, operate, query }: Kinds) -> [Kind; 3] {

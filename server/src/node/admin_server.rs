@@ -1,6 +1,6 @@
 //! Answers the admin requests to a node of a cluster.
 
-use super::disk_monitor::{disk_report, log_disk_problems};
+use super::disk_monitor::DiskMonitor;
 use super::event_recorder::EventRecorder;
 use crate::cluster::admin::{AdminReply, AdminRequest, MAY_SERVE_ALL};
 use crate::cluster::features::PeerFeatures;
@@ -36,7 +36,14 @@ impl Admin {
         let (env, scrubber) = (host.env(), Scrubber::default());
         let silent = SilentPeers::default();
         env.spawn(silent.clone().monitor(env.clone(), registry.clone()));
-        env.spawn(log_disk_problems(host.clone(), own.clone(), server.clone()));
+        let storage = server.storage().clone();
+        let disk = DiskMonitor {
+            host: host.clone(),
+            name: own.name.clone(),
+            dir: own.data_dir.clone(),
+            room_for_data: Box::new(move || storage.room_for_data()),
+        };
+        let disk = disk.start();
         loop {
             let request = requests.accept().await;
             match labgob::decode(&request.body) {
@@ -71,7 +78,7 @@ impl Admin {
                     env.spawn(send_log(env.clone(), server.clone(), prev, request))
                 }
                 Ok(AdminRequest::Room) => reply(&env, &request, &own_room(&server)),
-                Ok(AdminRequest::Disk) => reply(&env, &request, &own_disk(&host, &own, &server)),
+                Ok(AdminRequest::Disk) => reply(&env, &request, &AdminReply::Disk(disk.report())),
                 Ok(AdminRequest::Ping) => reply(&env, &request, &AdminReply::Pong),
                 Ok(AdminRequest::Features) => reply(&env, &request, &own_features()),
                 Ok(AdminRequest::SilentPeers) => {
@@ -114,10 +121,6 @@ fn record_storage(metrics: &Metrics, server: &rsm::Server) {
 
 fn own_room(server: &rsm::Server) -> AdminReply {
     AdminReply::Room(server.storage().room_for_data())
-}
-
-fn own_disk(host: &Host, own: &NodeInfo, server: &rsm::Server) -> AdminReply {
-    AdminReply::Disk(disk_report(host, own, server))
 }
 
 fn own_features() -> AdminReply {

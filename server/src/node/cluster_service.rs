@@ -89,6 +89,9 @@ fn run_boxed<'a>(
             tuning: PlantedBug::tuning(bug),
             addresses: listeners::plan(cluster, node),
             data_dir: node.dir.clone(),
+            credentials: (cluster.secret_file.iter().chain(&cluster.http.token_file).cloned())
+                .chain(cluster.tls_files(name).map(|files| files.key))
+                .collect(),
             location,
             protections: "`secret_file` (--secret-file) or `[tls]`",
         };
@@ -272,6 +275,10 @@ async fn boot_service(
         tracing::warn!(target: "shardlab::node", node = %node.id, "this node runs with the planted bug {bug}");
     }
     let mut raft = raft::Config::new(node.id, initial_members.iter().copied());
+    if let Some(timeout) = cluster.election_timeout_ms.map(Duration::from_millis) {
+        raft.election_timeout = (timeout, 2 * timeout);
+        raft.heartbeat = timeout / 3;
+    }
     let identity = NodeIdentity::from_config(cluster, node).disk_owner();
     let peers = cluster.with_role(node.role).map(|node| node.id).collect();
     let options = DriverOptions { peers, ..DriverOptions::new(identity) };

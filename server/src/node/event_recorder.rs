@@ -6,6 +6,7 @@
 
 use crate::cluster::admin;
 use crate::cluster::config::NodeConfig;
+use crate::cluster::status::DiskSpace;
 use crate::files::ConfigError;
 use crate::metrics;
 use bytes::Bytes;
@@ -236,9 +237,10 @@ fn start_writer(
     let starts = formatter.line(SystemTime::now(), starts).to_json();
     write!(file, "{gap}{}{starts}", header(formatter.lane.clone()))?;
     let (sender, receiver) = sync_channel(FILE_BACKLOG);
-    let name = path.display().to_string();
+    let path = path.to_owned();
     let writer = std::thread::Builder::new().name("events".into()).spawn(move || {
-        if let Err(error) = write_all(BufWriter::new(file), &receiver, formatter) {
+        if let Err(error) = write_all(BufWriter::new(file), &path, &receiver, formatter) {
+            let name = path.display();
             tracing::error!(target: "shardlab::node", "cannot write `{name}`, so it gets no more events: {error}");
         }
     })?;
@@ -247,11 +249,15 @@ fn start_writer(
 
 fn write_all(
     mut file: BufWriter<File>,
+    path: &Path,
     events: &Receiver<TimedActivity>,
     mut formatter: LineFormatter,
 ) -> io::Result<()> {
     while let Ok(first) = events.recv() {
-        for activity in std::iter::once(first).chain(events.try_iter()) {
+        if DiskSpace::would_fill(path, 0) {
+            return Err(io::Error::other("it would fill the disk"));
+        }
+        for activity in std::iter::once(first).chain(events.try_iter()).take(FILE_BACKLOG) {
             file.write_all(formatter.format(&activity).as_bytes())?;
         }
         file.flush()?;

@@ -8,6 +8,8 @@ use std::net::SocketAddr;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum PortCredential {
     Nothing,
+    /// The client runs on this machine, as the user of the node or as root.
+    Owner,
     Token,
     Secret,
     /// Only a port with TLS demands a certificate, and each such port does.
@@ -33,7 +35,7 @@ impl PortExposure {
             (true, true) => PortCredential::CertificateAndSecret,
             (true, false) => PortCredential::Certificate,
             (false, true) => PortCredential::Secret,
-            (false, false) => PortCredential::Nothing,
+            (false, false) => PortCredential::Owner,
         };
         PortExposure { protocol: "node port", address, demands }
     }
@@ -44,6 +46,7 @@ impl PortExposure {
                 "no TLS, open to every user of this machine"
             }
             PortCredential::Nothing => "no TLS, open to everyone who can reach it",
+            PortCredential::Owner => "no TLS, only for this user of this machine",
             PortCredential::Token => "no TLS, needs the token",
             PortCredential::Secret => "no TLS, needs the shared secret",
             PortCredential::Certificate => "TLS, needs a certificate",

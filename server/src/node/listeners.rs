@@ -6,10 +6,10 @@ use super::shell::{NodeError, resolve};
 use crate::cluster::config::{ClusterConfig, NodeConfig};
 use crate::files::ConfigError;
 use crate::gateway::Listeners;
-use crate::gateway::http::{Access, ClientLimits, Listener};
+use crate::gateway::http::{Access, ClientLimits, ClientPort, Listener};
 use crate::gateway::tcp::{Port, Ports};
 use labrpc::net::Tls;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 
 pub(super) fn plan(cluster: &ClusterConfig, node: &NodeConfig) -> AddressPlan {
     let addresses = |node: &NodeConfig| {
@@ -31,40 +31,61 @@ pub(super) fn plan(cluster: &ClusterConfig, node: &NodeConfig) -> AddressPlan {
 /// The client ports of a node, and who may use each.
 struct PortRules {
     http: Option<SocketAddr>,
-    /// The dashboard needs it even without HTTP.
+    /// Who may use HTTP.
     access: Access,
     grpc: Option<(SocketAddr, Access)>,
     redis: Option<(SocketAddr, Access)>,
-    memcached: Option<SocketAddr>,
-    discovery: Option<SocketAddr>,
+    memcached: Option<(SocketAddr, PortCredential)>,
+    discovery: Option<(SocketAddr, PortCredential)>,
 }
 
 impl PortRules {
-    /// Returns `None` if the node has no gateway. Fails if other machines could use the node
-    /// without a token or certificate.
+    /// Returns `None` if the node has no gateway. Fails if a port lacks the credentials it needs.
     fn of(cluster: &ClusterConfig, node: &NodeConfig) -> Result<Option<PortRules>, NodeError> {
         let listen = cluster.protocols_listen(node);
-        let resolved = |address: Option<&str>| address.map(resolve).transpose();
-        let http = resolved(cluster.http_listen(node))?;
-        let redis = resolved(listen.redis.as_deref())?;
-        let memcached = resolved(listen.memcached.as_deref())?;
-        let discovery = resolved(listen.discovery.as_deref())?;
-        let grpc_address = resolved(cluster.grpc_listen(node))?;
-        if [http, redis, memcached, discovery, grpc_address].iter().all(Option::is_none) {
+        let is_protected = cluster.is_protected();
+        let port = |address: Option<&str>, protocol, has_tls, remedy| {
+            let at = |address| ClientPort { protocol, address, has_tls, is_protected, remedy };
+            address.map(|address| resolve(address).map(at)).transpose()
+        };
+        let with_token = |port: Option<ClientPort>| {
+            let token_file = cluster.http.token_file.as_deref();
+            port.map(|it| Access::new(it, token_file).map(|access| (it.address, access)))
+                .transpose()
+        };
+        let memcached_port = |address: Option<&str>| {
+            let remedy = "the protocol has no passwords, so set `tls` or `unauthenticated` in \
+                          `[memcached]`, or remove the address";
+            let port = port(address, "memcached", cluster.memcached.tls, remedy)?;
+            Ok::<_, NodeError>(port.map(|it| without_password(cluster, it)).transpose()?)
+        };
+        let remedy = "set `token_file` or `tls` in `[http]`";
+        let http = with_token(port(cluster.http_listen(node), "HTTP", cluster.http.tls, remedy)?)?;
+        let remedy = "set `token_file` in `[http]` or `tls` in `[grpc]`";
+        let grpc = with_token(port(cluster.grpc_listen(node), "gRPC", cluster.grpc.tls, remedy)?)?;
+        let remedy = "set `token_file` in `[http]` or `tls` in `[redis]`";
+        let redis = with_token(port(listen.redis.as_deref(), "Redis", cluster.redis.tls, remedy)?)?;
+        let memcached = memcached_port(listen.memcached.as_deref())?;
+        let discovery = memcached_port(listen.discovery.as_deref())?;
+        if http.is_none() && grpc.is_none() && listen.iter().next().is_none() {
             return Ok(None);
         }
-        let access = Access::new(&cluster.http, http.unwrap_or((Ipv4Addr::LOCALHOST, 0).into()))?;
-        let grpc_access =
-            grpc_address.map(|address| check_grpc(cluster, address, &access)).transpose()?;
-        let strictest = grpc_access.as_ref().filter(|it| it.demands_token()).unwrap_or(&access);
-        let redis_access =
-            redis.map(|address| Access::for_redis(cluster, address, strictest)).transpose()?;
-        let demands_token = redis_access.iter().chain([strictest]).any(Access::demands_token);
-        for address in memcached.into_iter().chain(discovery) {
-            check_memcached(cluster, address, demands_token)?;
-        }
-        let (grpc, redis) = (grpc_address.zip(grpc_access), redis.zip(redis_access));
+        let (http, access) = http.unzip();
+        let access = access.unwrap_or_else(Access::for_owner);
         Ok(Some(PortRules { http, access, grpc, redis, memcached, discovery }))
+    }
+}
+
+/// A protocol without passwords cannot demand the token, so it needs the operator's consent.
+fn without_password(
+    cluster: &ClusterConfig,
+    port: ClientPort,
+) -> Result<(SocketAddr, PortCredential), ConfigError> {
+    match port.credential() {
+        PortCredential::Certificate => Ok((port.address, PortCredential::Certificate)),
+        _ if cluster.memcached.unauthenticated => Ok((port.address, PortCredential::Nothing)),
+        PortCredential::Token => Err(port.lacks_credentials()),
+        credential => Ok((port.address, credential)),
     }
 }
 
@@ -80,15 +101,13 @@ pub fn cluster_exposure(
     let (has_tls, has_secret) = (cluster.tls.is_some(), cluster.secret_file.is_some());
     let mut ports = vec![PortExposure::of_node_port(own, has_tls, has_secret)];
     let Some(rules) = PortRules::of(cluster, node)? else { return Ok(ports) };
-    let of_memcached =
-        if cluster.memcached.tls { PortCredential::Certificate } else { PortCredential::Nothing };
     let with_access = |(address, access): (SocketAddr, Access)| (address, access.credential());
     let clients = [
         ("HTTP", rules.http.map(|address| (address, rules.access.credential()))),
         ("gRPC", rules.grpc.map(with_access)),
         ("Redis", rules.redis.map(with_access)),
-        ("memcached", rules.memcached.map(|address| (address, of_memcached))),
-        ("memcached discovery", rules.discovery.map(|address| (address, of_memcached))),
+        ("memcached", rules.memcached),
+        ("memcached discovery", rules.discovery),
     ];
     for (protocol, port) in clients {
         ports.extend(port.map(|(address, demands)| PortExposure { protocol, address, demands }));
@@ -117,48 +136,20 @@ pub(super) fn bind(
     let ((grpc, grpc_access), (redis, redis_access)) = (rules.grpc.unzip(), rules.redis.unzip());
     let grpc = grpc.map(|address| Listener::bind(address, grpc_tls, of_http));
     let grpc = grpc.transpose()?.zip(grpc_access);
+    let bind_memcached = |port: Option<(SocketAddr, PortCredential)>| {
+        let (address, demands) = port.unzip();
+        bind(address, cluster.memcached.tls).map(|port| port.zip(demands))
+    };
     let ports = Ports {
         redis: bind(redis, cluster.redis.tls)?.zip(redis_access),
-        memcached: bind(rules.memcached, cluster.memcached.tls)?,
-        discovery: bind(rules.discovery, cluster.memcached.tls)?,
+        memcached: bind_memcached(rules.memcached)?,
+        discovery: bind_memcached(rules.discovery)?,
         redirects: cluster.redis.redirects,
         shards: cluster.shards,
         limits,
     };
     let listeners = Listeners { http: http.transpose()?, grpc, tcp: has_ports.then_some(ports) };
     Ok(Some((listeners, rules.access, limits)))
-}
-
-/// Returns who may use gRPC.
-fn check_grpc(
-    cluster: &ClusterConfig,
-    address: SocketAddr,
-    http: &Access,
-) -> Result<Access, ConfigError> {
-    let invalid = |problem| ConfigError { location: "the cluster configuration".into(), problem };
-    cluster.check_grpc().map_err(invalid)?;
-    Access::for_grpc(cluster, cluster.grpc.tls, address, http)
-}
-
-/// memcached has no passwords. So a port needs the operator's consent if other machines can reach
-/// it, or if the node demands the token on another port, even from programs on this machine.
-fn check_memcached(
-    cluster: &ClusterConfig,
-    address: SocketAddr,
-    demands_token: bool,
-) -> Result<(), ConfigError> {
-    let is_local = address.ip().is_loopback();
-    if cluster.memcached.tls || cluster.memcached.unauthenticated || (is_local && !demands_token) {
-        return Ok(());
-    }
-    let who = if is_local { "programs on this machine" } else { "other machines" };
-    Err(ConfigError {
-        location: "the cluster configuration".into(),
-        problem: format!(
-            "{who} could use memcached on {address} without a token, because the protocol has no \
-             passwords: set `tls` or `unauthenticated` in `[memcached]`, or remove the address"
-        ),
-    })
 }
 
 #[cfg(test)]
@@ -183,15 +174,19 @@ mod tests {
         let discovery = format!("memcached.discovery = {PUBLIC}");
         let (local, consent) =
             ("memcached.listen = \"127.0.0.1:1\"", "memcached.unauthenticated = true");
-        let cases: [(&[&str], &str); 8] = [
+        let secret = format!("secret_file = {file:?}");
+        let cases: [(&[&str], &str); 11] = [
+            (&[&secret, "http.listen = \"127.0.0.1:1\""], "HTTP on 127.0.0.1:1 would bypass"),
+            (&[&secret, "grpc.listen = \"127.0.0.1:1\""], "gRPC on 127.0.0.1:1 would bypass"),
+            (&[&secret, "redis.listen = \"127.0.0.1:1\""], "Redis on 127.0.0.1:1 would bypass"),
             (&[&redis], "other machines could use Redis on 192.0.2.1:1"),
             (&[&redis, &token], ACCEPTED),
             (&[&memcached], "other machines could use memcached"),
             (&[&discovery], "other machines could use memcached"),
             (&[&memcached, &token], "other machines could use memcached"),
             (&[&memcached, consent], ACCEPTED),
-            (&[&redis, &token, local], "programs on this machine could use memcached"),
-            (&[&redis, &token, local, consent], ACCEPTED),
+            (&[&secret, &redis, &token, local], "memcached on 127.0.0.1:1 would bypass"),
+            (&[&secret, &redis, &token, local, consent], ACCEPTED),
         ];
         let runtime = Builder::new_current_thread().enable_all().build().unwrap();
         let _entered = runtime.enter();
@@ -202,13 +197,6 @@ mod tests {
             let bound = bind(&config, config.find("m1").unwrap(), None);
             let error = bound.err().expect("the node must not listen").to_string();
             assert!(error.contains(expected), "{lines:?}: {error}");
-        }
-        let text = format!("cluster = 7\n{token}\n[[node]]\nname = \"m1\"\naddress = \"[::1]:1\"");
-        let config = ClusterConfig::parse(&text, Path::new("")).unwrap();
-        for (http, is_open) in [("127.0.0.1:1", true), ("192.0.2.1:1", false)] {
-            let http = Access::new(&config.http, http.parse().unwrap()).unwrap();
-            let redis = Access::for_redis(&config, (Ipv4Addr::LOCALHOST, 1).into(), &http).unwrap();
-            assert_eq!(redis.admits(None), is_open);
         }
     }
 }

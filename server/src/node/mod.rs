@@ -13,7 +13,7 @@
 pub(crate) mod addresses;
 mod admin_server;
 mod cluster_service;
-mod disk_monitor;
+pub(crate) mod disk_monitor;
 pub(crate) mod event_recorder;
 pub(crate) mod exposure;
 pub(crate) mod listeners;

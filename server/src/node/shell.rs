@@ -10,7 +10,7 @@ use crate::stop::StopSignal;
 use futures::FutureExt;
 use futures::future::{Either, select};
 use labrpc::Env;
-use labrpc::net::{Host, HostConfig, StartError};
+use labrpc::net::{Host, HostConfig, LocalPeer, StartError};
 use shardlab::raft;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::{Path, PathBuf};
@@ -48,6 +48,8 @@ pub(crate) struct ShellConfig {
     pub tuning: labrpc::Tuning,
     pub addresses: AddressPlan,
     pub data_dir: PathBuf,
+    /// The files with the secret, the token and the private key.
+    pub credentials: Vec<PathBuf>,
     /// Where these settings are from, for errors.
     pub location: String,
     /// The settings that protect the address, for errors.
@@ -101,6 +103,7 @@ pub(crate) async fn run(
 ) -> Result<(), NodeError> {
     let listen = config.listen_address()?;
     let lock = service.lock(&config.data_dir)?;
+    config.keep_others_out();
     let dir = Some(config.data_dir.join(DISK));
     let mut host = HostConfig { listen: Some(listen), dir, ..config.host };
     let prepared = service.prepare(&mut host)?;
@@ -136,6 +139,32 @@ pub(crate) async fn run(
 }
 
 impl ShellConfig {
+    /// Withdraws the access that other users of the machine have to the node's files. Some file
+    /// systems have no modes, and a mounted secret is read-only, so a failure does not stop the
+    /// node.
+    fn keep_others_out(&self) {
+        let node = self.host.id;
+        let report = |path: &Path, error| {
+            let path = path.display();
+            tracing::warn!(target: "shardlab::node", %node, "cannot make `{path}` private: {error}");
+        };
+        // `disk` may be a link to another file system.
+        for dir in [self.data_dir.clone(), self.data_dir.join(DISK)].iter().filter(|it| it.exists())
+        {
+            userio::make_private(dir).unwrap_or_else(|error| report(dir, error));
+        }
+        for file in &self.credentials {
+            match userio::hide_from_others(file) {
+                Ok(false) => {}
+                Ok(true) => {
+                    let file = file.display();
+                    tracing::warn!(target: "shardlab::node", %node, "every user could read `{file}`, which is now private");
+                }
+                Err(error) => report(file, error),
+            }
+        }
+    }
+
     /// Fails if other machines could use the address without a secret or certificate, because every
     /// client can read all keys.
     fn listen_address(&self) -> Result<SocketAddr, NodeError> {
@@ -147,6 +176,13 @@ impl ShellConfig {
             let problem = format!(
                 "other machines could use {address} without a secret: set {protections}, or listen \
                  on 127.0.0.1"
+            );
+            return Err(invalid(problem).into());
+        }
+        if !is_protected && let Err(error) = LocalPeer::check_support() {
+            let problem = format!(
+                "this system does not tell which user has connected to {address} ({error}): set \
+                 {protections}"
             );
             return Err(invalid(problem).into());
         }

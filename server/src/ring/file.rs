@@ -148,6 +148,10 @@ impl RingFile {
         self.dir.join(id.to_string())
     }
 
+    pub fn protection(&self) -> crate::Protection {
+        crate::Protection { has_secret: self.secret_file.is_some(), has_tls: self.tls.is_some() }
+    }
+
     pub fn quorums(&self) -> Quorums {
         Quorums { r: self.r, w: self.w, sloppy: self.sloppy }
     }

@@ -9,9 +9,10 @@ use crate::cluster::scrub::Scrubber;
 use crate::files::format::{RING_FORMAT, describe_newer, format_of};
 use crate::files::{ConfigError, DataDirError, PidLock, lock_pid};
 use crate::gateway::Gateway;
-use crate::gateway::http::{Access, ClientLimits, Listener};
+use crate::gateway::http::{Access, ClientLimits, ClientPort, Listener};
 use crate::metrics::Metrics;
 use crate::node::addresses::{AddressPlan, NodeAddresses};
+use crate::node::disk_monitor::DiskMonitor;
 use crate::node::event_recorder::EventRecorder;
 use crate::node::exposure::PortExposure;
 use crate::node::shell::{self, NodeError, NodeService, NodeShell, ShellConfig, resolve};
@@ -68,6 +69,10 @@ fn run_boxed<'a>(
                 remedy: "put an IP address into `address` to choose another",
             },
             data_dir: file.data_dir(id),
+            credentials: (file.secret_file.iter().chain(&file.token_file))
+                .map(|path| userio::path::resolve(&file.dir, path))
+                .chain(file.tls_files(id).map(|files| files.key))
+                .collect(),
             location,
             protections: "`secret_file` or `[tls]`",
         };
@@ -99,9 +104,15 @@ fn http_access(
 ) -> Result<Option<(std::net::SocketAddr, Access)>, NodeError> {
     let Some(address) = node.http.as_deref().map(resolve).transpose()? else { return Ok(None) };
     let token_file = file.token_file.as_ref().map(|token| userio::path::resolve(&file.dir, token));
-    // If a ring has a token, a certificate does not replace it.
-    let admits_certificates = file.http.tls && token_file.is_none();
-    Ok(Some((address, Access::for_ring(token_file.as_deref(), admits_certificates, address)?)))
+    let port = ClientPort {
+        protocol: "HTTP",
+        address,
+        // If a ring has a token, a certificate does not replace it.
+        has_tls: file.http.tls && token_file.is_none(),
+        is_protected: file.secret_file.is_some() || file.tls.is_some(),
+        remedy: "set `token_file`, or `tls` in `[http]`",
+    };
+    Ok(Some((address, Access::new(port, token_file.as_deref())?)))
 }
 
 /// How each port of a node of a ring is protected.
@@ -170,7 +181,14 @@ impl NodeService for RingService<'_> {
         }
         let requests = host.admin_requests(admin::KIND);
         let server = start_server(self, host.env(), recorder.clone()).await?;
-        env.spawn(serve_admin_requests(host.env(), requests, server.clone()));
+        let stored = server.clone();
+        let disk = DiskMonitor {
+            host: host.clone(),
+            name: id.to_string(),
+            dir: file.data_dir(id).display().to_string(),
+            room_for_data: Box::new(move || stored.room_for_data()),
+        };
+        env.spawn(serve_admin_requests(host.env(), requests, server.clone(), disk.start()));
         env.spawn(watch_releases(host.clone()));
         *gateway = http.map(|(listener, access)| {
             let metrics = Metrics::of(id.to_string(), "ring".into(), file.data_dir(id));
@@ -215,7 +233,12 @@ async fn watch_releases(host: Arc<Host>) {
     report_old_peers(&host, |peer| clerk.status(peer).map(|status| status.is_some())).await;
 }
 
-async fn serve_admin_requests(env: Env, requests: AdminRequests, server: RingServer) {
+async fn serve_admin_requests(
+    env: Env,
+    requests: AdminRequests,
+    server: RingServer,
+    disk: Arc<DiskMonitor>,
+) {
     let scrubber = Scrubber::default();
     loop {
         let (request, server) = (requests.accept().await, server.clone());
@@ -225,6 +248,7 @@ async fn serve_admin_requests(env: Env, requests: AdminRequests, server: RingSer
                 AdminReply::Scrub(scrubber.request(&env, id, scrub))
             }
             Ok(AdminRequest::Room) => AdminReply::Room(server.room_for_data()),
+            Ok(AdminRequest::Disk) => AdminReply::Disk(disk.report()),
             Ok(AdminRequest::Features) => AdminReply::Features(PeerFeatures::own()),
             _ => continue,
         };

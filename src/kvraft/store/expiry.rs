@@ -93,6 +93,19 @@ pub(crate) struct ClockStatus {
     pub clock: u64,
     /// The time by that clock at which the store needs a tick.
     pub due: u64,
+    /// The latest wall-clock time that the last tick can have had, in microseconds since 1970. Only
+    /// shards have stamps.
+    pub stamp: Option<u64>,
+}
+
+impl ClockStatus {
+    pub fn until(deadline: Deadline, clock: u64) -> ClockStatus {
+        let due = match deadline {
+            Deadline::AfterNextTick(_) => clock,
+            Deadline::At(due) => due,
+        };
+        ClockStatus { clock, due, stamp: None }
+    }
 }
 
 impl Kv {
@@ -103,11 +116,7 @@ impl Kv {
 
     /// `None` if no key has a time to live. The store then needs no ticks.
     pub(crate) fn clock_status(&self) -> Option<ClockStatus> {
-        let due = match self.deadlines.first()? {
-            (Deadline::AfterNextTick(_), _) => self.clock,
-            (Deadline::At(due), _) => *due,
-        };
-        Some(ClockStatus { clock: self.clock, due })
+        Some(ClockStatus::until(self.deadlines.first()?.0, self.clock))
     }
 
     /// The deadline that `ttl` gives to a key.
@@ -130,10 +139,11 @@ impl Kv {
         micros.div_ceil(1_000)
     }
 
-    /// Advances the clock and removes the keys that are due.
-    pub(crate) fn tick(&mut self, ClockTick { from, to }: ClockTick) {
+    /// Advances the clock and removes the keys that are due. Returns false if the tick does not
+    /// continue the clock.
+    pub(crate) fn tick(&mut self, ClockTick { from, to }: ClockTick) -> bool {
         if from != self.clock || to <= from {
-            return;
+            return false;
         }
         self.clock = to;
         while let Some((deadline, key)) = self.deadlines.first().cloned()
@@ -148,5 +158,6 @@ impl Kv {
                 Deadline::At(_) => _ = self.remove(&key, KindRef::Expire),
             }
         }
+        true
     }
 }

@@ -2,6 +2,7 @@
 
 use super::change_log::{ChangeLog, KindRef};
 use super::edits::Totals;
+use super::expiry::Deadline;
 use super::slot::Slot;
 use crate::engine::table::{AnyTable, RowValue};
 use crate::engine::types::TableId;
@@ -18,9 +19,25 @@ pub struct StoredKey {
     pub flags: u32,
     /// The remaining time to live; `None` if the key never expires.
     pub ttl_millis: Option<u64>,
+    /// Whether that time counts from the store's last tick. Otherwise it begins with the next one.
+    pub is_running: bool,
 }
 
 impl Kv {
+    /// A key as a backup stores it.
+    pub(crate) fn stored_key(&self, key: &[u8]) -> Option<StoredKey> {
+        self.slot(key).map(|slot| self.describe_slot(&slot))
+    }
+
+    fn describe_slot(&self, slot: &Slot) -> StoredKey {
+        StoredKey {
+            value: Bytes::copy_from_slice(slot.value()),
+            flags: slot.flags,
+            ttl_millis: slot.deadline.map(|deadline| self.remaining_millis(deadline)),
+            is_running: matches!(slot.deadline, Some(Deadline::At(_))),
+        }
+    }
+
     /// Appends the state of the store, except for its rows.
     pub(crate) fn save(&self, bytes: &mut Vec<u8>) {
         codec::put(bytes, &(self.clock, self.totals, self.deadlines.first()));
@@ -33,12 +50,17 @@ impl Kv {
     }
 
     /// Reads into an empty store what [`Kv::save`] has appended.
-    pub(crate) fn load(mut self, mut bytes: &[u8]) -> Result<Kv, Malformed> {
+    pub(crate) fn load(self, mut bytes: &[u8]) -> Result<Kv, Malformed> {
+        self.take(&mut bytes).and_then(|kv| bytes.is_empty().then_some(kv).ok_or(Malformed))
+    }
+
+    /// Like [`Kv::load`], but advances `bytes` past the store.
+    pub(crate) fn take(mut self, bytes: &mut &[u8]) -> Result<Kv, Malformed> {
         let first;
-        (self.clock, self.totals, first) = codec::take(&mut bytes)?;
+        (self.clock, self.totals, first) = codec::take(bytes)?;
         self.deadlines.restore_first(first);
-        self.changes = ChangeLog::load(&mut bytes)?;
-        if bytes.is_empty() { Ok(self) } else { Err(Malformed) }
+        self.changes = ChangeLog::load(bytes)?;
+        Ok(self)
     }
 
     /// The encoded slots from this key on.
@@ -93,9 +115,6 @@ impl Kv {
         if table != self.map.id() {
             return Ok(None);
         }
-        let slot = Slot::decode(row)?;
-        let ttl_millis = slot.deadline.map(|deadline| self.remaining_millis(deadline));
-        let value = Bytes::copy_from_slice(slot.value());
-        Ok(Some(StoredKey { value, flags: slot.flags, ttl_millis }))
+        Ok(Some(self.describe_slot(&Slot::decode(row)?)))
     }
 }

@@ -10,12 +10,13 @@
 //!   moment is the end of the wait: a key that is written meanwhile can get its deadline from it.
 //! * A tick names the value of the clock that it continues, and has no effect on any other value.
 //!
-//! The clocks of two servers are never compared.
+//! A shard also counts the time that no leader has measured: see `shardkv/migration/clocks.rs`.
 
 use super::expiry::ClockStatus;
 use crate::kvraft::machine::Kv;
 use crate::kvraft::operation::KvCommand;
 use crate::rsm::bugs::bug;
+use crate::rsm::wall_clock::{OwnTime, WallTime};
 use crate::rsm::{Reconciler, ServiceConfig};
 use kvapi::{ClockTick, MAX_TICK, MIN_TICK, TICK_INTERVAL};
 use labrpc::{Env, Sleep, Term, Time};
@@ -37,30 +38,50 @@ impl<S: Ord + Copy> Ticker<S> {
         Ticker { env, stopwatches: Stopwatches::new(config), timer: None }
     }
 
-    /// Returns the ticks to propose now. `stores` are those that need ticks, in order. The other
+    /// Returns whether a tick is due. `stores` are those that need ticks, in order. The other
     /// arguments are as for [`Reconciler::poll`].
-    pub fn poll_ticks(
+    pub fn poll_due(
         &mut self,
         context: &mut Context<'_>,
         stores: &[(S, ClockStatus)],
         leader_term: Option<Term>,
         in_log: usize,
-    ) -> Vec<(S, ClockTick)> {
-        let due = self.stopwatches.align(stores, leader_term, in_log, || self.env.now());
-        let Some(due) = due else { return Vec::new() };
+    ) -> bool {
+        let due = self.stopwatches.align(stores, leader_term, in_log, || OwnTime::now(&self.env));
+        let Some(due) = due else { return false };
         let timer = match &mut self.timer {
             Some(timer) if timer.deadline() == due => timer,
             timer => timer.insert(self.env.sleep_until(due)),
         };
-        if Pin::new(timer).poll(context).is_pending() {
-            return Vec::new();
-        }
-        self.stopwatches.tick(self.env.now())
+        Pin::new(timer).poll(context).is_ready()
+    }
+
+    /// Returns the ticks to propose now. With `time`, they also cover the time since the stamps.
+    pub fn tick(
+        &mut self,
+        stores: &[(S, ClockStatus)],
+        time: Option<WallTime>,
+    ) -> Vec<(S, ClockTick)> {
+        let now = time.map_or_else(|| OwnTime::now(&self.env), |time| time.at);
+        let bounds = |store: &S| {
+            let nth = stores.binary_search_by_key(store, |it| it.0).ok()?;
+            let (time, stamp) = time.zip(stores[nth].1.stamp)?;
+            bug!(in self.env.tuning(), DowntimeNotCounted => return None);
+            bug!(in self.env.tuning(), OwnWallClockTrusted => let time = WallTime { earliest: now.wall, ..time });
+            Some((time.earliest.saturating_sub(stamp), time.latest.saturating_sub(stamp)))
+        };
+        self.stopwatches.tick(now, bounds)
+    }
+
+    /// Whether a tick of this leader has just advanced the store.
+    pub fn has_just_ticked(&self, store: S, now: OwnTime) -> bool {
+        let applied = self.stopwatches.running.get(&store).and_then(|it| it.applied);
+        applied.is_some_and(|at| now.since(at).1 <= MAX_TICK.as_micros() as u64)
     }
 
     /// See [`Reconciler::on_delay`].
     pub fn skip_delay(&mut self) {
-        self.stopwatches.skip_until(self.env.now());
+        self.stopwatches.skip_until(OwnTime::now(&self.env));
     }
 }
 
@@ -79,8 +100,9 @@ struct Stopwatches<S> {
 struct Stopwatch {
     /// The value of the store's clock that corresponds to `since`.
     clock: u64,
-    /// By the clock of this server.
-    since: Time,
+    since: OwnTime,
+    /// When this leader last saw its own tick applied.
+    applied: Option<OwnTime>,
     /// Whether the tick to `clock` is neither applied nor lost yet.
     is_proposed: bool,
 }
@@ -97,7 +119,7 @@ impl<S: Ord + Copy> Stopwatches<S> {
         stores: &[(S, ClockStatus)],
         leader_term: Option<Term>,
         in_log: usize,
-        now: impl FnOnce() -> Time,
+        now: impl FnOnce() -> OwnTime,
     ) -> Option<Time> {
         if std::mem::replace(&mut self.term, leader_term) != leader_term {
             self.running.clear();
@@ -115,36 +137,49 @@ impl<S: Ord + Copy> Stopwatches<S> {
             return None;
         }
         let now = now();
-        let due = stores.iter().map(|&(store, ClockStatus { clock, due })| {
-            let started = Stopwatch { clock, since: now, is_proposed: false };
+        let due = stores.iter().map(|&(store, ClockStatus { clock, due, stamp })| {
+            let started = Stopwatch { clock, since: now, applied: None, is_proposed: false };
             let stopwatch = self.running.entry(store).or_insert(started);
             // The proposed tick was lost, or a tick of an earlier leader came first.
             if stopwatch.clock != clock {
                 *stopwatch = started;
             }
-            stopwatch.is_proposed = false;
-            let wait = Duration::from_micros(due.saturating_sub(clock));
-            stopwatch.since + wait.clamp(MIN_TICK, TICK_INTERVAL)
+            if std::mem::take(&mut stopwatch.is_proposed) {
+                stopwatch.applied = Some(now);
+            }
+            // A store with a stamp may have missed any amount of time before this stopwatch began.
+            let may_lag = stamp.is_some() && stopwatch.applied.is_none();
+            let wait = Duration::from_micros(if may_lag { 0 } else { due.saturating_sub(clock) });
+            stopwatch.since.monotonic + wait.clamp(MIN_TICK, TICK_INTERVAL)
         });
         due.min()
     }
 
     /// The tick after a proposed one will not cover the time until now.
-    fn skip_until(&mut self, now: Time) {
+    fn skip_until(&mut self, now: OwnTime) {
         self.running.values_mut().filter(|it| it.is_proposed).for_each(|it| it.since = now);
     }
 
     /// The ticks for the time that has passed. All stores tick together, so that one log entry
-    /// serves them.
-    fn tick(&mut self, now: Time) -> Vec<(S, ClockTick)> {
-        // A long interval may be a jump of this server's clock.
+    /// serves them. `bounds` are the least and the most microseconds since a store's last tick, by
+    /// the wall clocks of the group.
+    fn tick(
+        &mut self,
+        now: OwnTime,
+        bounds: impl Fn(&S) -> Option<(u64, u64)>,
+    ) -> Vec<(S, ClockTick)> {
+        // A long interval may be a jump of this server's clock, unless the wall clocks confirm it.
         let longest = MAX_TICK;
         bug!(self, ClockJumpCounted => let longest = Duration::MAX);
         let tick = |(store, stopwatch): (&S, &mut Stopwatch)| {
+            let measured = now.monotonic.since(stopwatch.since.monotonic).min(longest);
+            let (by_both_clocks, _) = now.since(stopwatch.since);
+            let confirmed =
+                bounds(store).map_or(0, |(least, most)| least.max(by_both_clocks.min(most)));
             let from = stopwatch.clock;
-            let to = from + now.since(stopwatch.since).min(longest).as_micros() as u64;
+            let to = from.saturating_add(confirmed.max(measured.as_micros() as u64));
             (to > from).then(|| {
-                *stopwatch = Stopwatch { clock: to, since: now, is_proposed: true };
+                *stopwatch = Stopwatch { clock: to, since: now, is_proposed: true, ..*stopwatch };
                 (*store, ClockTick { from, to })
             })
         };
@@ -161,8 +196,13 @@ impl Reconciler<Kv> for Ticker<()> {
         in_log: usize,
     ) -> Vec<KvCommand> {
         let store = machine.clock_status().map(|status| ((), status));
-        let ticks = self.poll_ticks(context, store.as_slice(), leader_term, in_log);
-        ticks.into_iter().map(|((), tick)| KvCommand::Tick(tick)).collect()
+        if !self.poll_due(context, store.as_slice(), leader_term, in_log) {
+            return Vec::new();
+        }
+        self.tick(store.as_slice(), None)
+            .into_iter()
+            .map(|((), tick)| KvCommand::Tick(tick))
+            .collect()
     }
 
     fn on_delay(&mut self) {
@@ -176,51 +216,72 @@ mod tests {
 
     const LEADS: Option<Term> = Some(Term(1));
     /// A store whose clock is at 0, and which needs a tick after 50 ms.
-    const STATUS: ClockStatus = ClockStatus { clock: 0, due: 50_000 };
+    const STATUS: ClockStatus = ClockStatus { clock: 0, due: 50_000, stamp: None };
 
     fn at(millis: u64) -> Time {
         Time::ZERO + Duration::from_millis(millis)
     }
 
+    fn own(millis: u64) -> OwnTime {
+        OwnTime { monotonic: at(millis), wall: millis * 1_000 }
+    }
+
     /// A leader that has measured the time of store `a` since time 0.
     fn started() -> Stopwatches<char> {
         let mut stopwatches = Stopwatches::new(ServiceConfig::default());
-        assert_eq!(stopwatches.align(&[('a', STATUS)], LEADS, 0, || at(0)), Some(at(50)));
+        assert_eq!(stopwatches.align(&[('a', STATUS)], LEADS, 0, || own(0)), Some(at(50)));
         stopwatches
     }
 
     #[test]
+    fn a_long_interval_counts_only_as_far_as_the_wall_clocks_confirm_it() {
+        let advance = |now, bounds| started().tick(now, |_| bounds)[0].1.to;
+        assert_eq!(advance(own(10), Some((9_000_000, 9_001_000))), 9_000_000, "a downtime");
+        assert_eq!(advance(own(900), Some((0, 2_000_000))), 900_000, "a slow round trip");
+        assert_eq!(advance(own(900), Some((0, 1_000))), 250_000, "a jump of both own clocks");
+        assert_eq!(advance(own(900), None), 250_000);
+    }
+
+    #[test]
     fn only_a_leader_ticks() {
-        assert_eq!(started().align(&[('a', STATUS)], None, 0, || at(1)), None);
+        assert_eq!(started().align(&[('a', STATUS)], None, 0, || own(1)), None);
     }
 
     #[test]
     fn other_commands_in_the_log_do_not_delay_a_tick() {
-        assert_eq!(started().align(&[('a', STATUS)], LEADS, 1, || at(1)), Some(at(50)));
+        assert_eq!(started().align(&[('a', STATUS)], LEADS, 1, || own(1)), Some(at(50)));
     }
 
     #[test]
     fn the_next_tick_waits_until_the_last_one_is_applied_or_lost() {
         let mut stopwatches = started();
-        assert_eq!(stopwatches.tick(at(50)), [('a', ClockTick { from: 0, to: 50_000 })]);
-        assert_eq!(stopwatches.align(&[('a', STATUS)], LEADS, 1, || at(60)), None);
-        assert_eq!(stopwatches.align(&[('a', STATUS)], LEADS, 0, || at(70)), Some(at(120)));
+        assert_eq!(stopwatches.tick(own(50), |_| None), [('a', ClockTick { from: 0, to: 50_000 })]);
+        assert_eq!(stopwatches.align(&[('a', STATUS)], LEADS, 1, || own(60)), None);
+        assert_eq!(stopwatches.align(&[('a', STATUS)], LEADS, 0, || own(70)), Some(at(120)));
     }
 
     #[test]
     fn the_time_in_which_a_tick_waits_for_the_log_does_not_count() {
         let mut stopwatches = started();
-        stopwatches.skip_until(at(20));
-        assert_eq!(stopwatches.tick(at(50)), [('a', ClockTick { from: 0, to: 50_000 })]);
-        stopwatches.skip_until(at(200));
-        stopwatches.align(&[('a', ClockStatus { clock: 50_000, due: 0 })], LEADS, 0, || at(205));
-        assert_eq!(stopwatches.tick(at(210)), [('a', ClockTick { from: 50_000, to: 60_000 })]);
+        stopwatches.skip_until(own(20));
+        assert_eq!(stopwatches.tick(own(50), |_| None), [('a', ClockTick { from: 0, to: 50_000 })]);
+        stopwatches.skip_until(own(200));
+        stopwatches.align(
+            &[('a', ClockStatus { clock: 50_000, due: 0, stamp: None })],
+            LEADS,
+            0,
+            || own(205),
+        );
+        assert_eq!(
+            stopwatches.tick(own(210), |_| None),
+            [('a', ClockTick { from: 50_000, to: 60_000 })]
+        );
     }
 
     #[test]
     fn a_stopwatch_that_has_just_started_adds_no_empty_tick() {
         let mut stopwatches = started();
-        stopwatches.align(&[('a', STATUS), ('b', STATUS)], LEADS, 0, || at(50));
-        assert_eq!(stopwatches.tick(at(50)), [('a', ClockTick { from: 0, to: 50_000 })]);
+        stopwatches.align(&[('a', STATUS), ('b', STATUS)], LEADS, 0, || own(50));
+        assert_eq!(stopwatches.tick(own(50), |_| None), [('a', ClockTick { from: 0, to: 50_000 })]);
     }
 }

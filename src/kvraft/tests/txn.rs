@@ -117,9 +117,9 @@ fn a_time_to_live_begins_at_the_next_tick_and_no_interval_counts_twice() {
     assert_eq!(kv.clock_status(), None);
     run(&mut kv, "k", expiring(2));
     tick(&mut kv, 0, 0);
-    assert_eq!(kv.clock_status(), Some(ClockStatus { clock: 0, due: 0 }));
+    assert_eq!(kv.clock_status(), Some(ClockStatus { clock: 0, due: 0, stamp: None }));
     tick(&mut kv, 0, 5_000);
-    assert_eq!(kv.clock_status(), Some(ClockStatus { clock: 5_000, due: 7_000 }));
+    assert_eq!(kv.clock_status(), Some(ClockStatus { clock: 5_000, due: 7_000, stamp: None }));
     tick(&mut kv, 0, 9_000);
     tick(&mut kv, 5_000, 4_000);
     assert_eq!((kv.clock(), ttl(&mut kv, "k")), (5_000, Some(2)));

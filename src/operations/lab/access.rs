@@ -14,10 +14,11 @@ use crate::shardkv::{self, GroupSettings};
 use crate::shardmaster::GroupId;
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
+use labrpc::settings::REUSED_NUMBER;
 use labrpc::{Env, NodeId, lock};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use sim_model::ClusterCall;
+use sim_model::{ClusterCall, ClusterProcedure};
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -80,7 +81,19 @@ impl LabCluster {
 
     pub(super) fn role_of_server(&self, server: NodeId) -> NodeRole {
         let nth = self.0.groups.iter().position(|servers| servers.contains(&server));
-        role_of(nth.expect("the plan has the server") as u32 + 1)
+        role_of(self.number_of(nth.expect("the plan has the server") as u32 + 1))
+    }
+
+    /// The number by which this command knows a group of the plan. See [`REUSED_NUMBER`].
+    pub(super) fn number_of(&self, group: u32) -> u32 {
+        let last = self.0.groups.len() as u32;
+        let joins_last =
+            matches!(self.0.procedure, ClusterProcedure::Join { group, .. } if group == last);
+        match REUSED_NUMBER.get(&self.0.env.tuning()).filter(|_| joins_last).map(|it| it as u32) {
+            Some(reused) if group == last => reused,
+            Some(reused) if group == reused => last,
+            _ => group,
+        }
     }
 }
 

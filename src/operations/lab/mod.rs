@@ -54,7 +54,7 @@ impl OperatedCluster for LabOperator {
 impl LabCluster {
     async fn run(&self) -> Result<ClusterResult, ProcedureError> {
         let cluster = ClusterProcedures(self);
-        let id = |group: u32| GroupId(group.into());
+        let id = |group: u32| GroupId(self.number_of(group).into());
         match self.0.procedure.clone() {
             ClusterProcedure::Join { group, force } => {
                 let config = cluster.begin_join(id(group), force).await?;
@@ -214,7 +214,7 @@ fn listing(keys: &[SavedKey]) -> ClusterListing {
 }
 
 fn with_all_fields(keys: &[SavedKey]) -> Vec<BackupKey> {
-    let convert = |&SavedKey { ref key, ref value, flags, ttl_millis }| BackupKey {
+    let convert = |&SavedKey { ref key, ref value, flags, ttl_millis, .. }| BackupKey {
         key: key.clone(),
         value: value.clone(),
         flags,

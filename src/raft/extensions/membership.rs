@@ -56,13 +56,13 @@ impl fmt::Display for MembershipChange {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ChangeError {
     /// The leader has not committed an entry of its term.
-    #[error("no entry of this term is committed yet: retry later")]
+    #[error("no entry of this term is committed yet")]
     TermNotCommitted,
     /// The previous change is not committed.
-    #[error("another membership change is in progress: retry later")]
+    #[error("another membership change is in progress")]
     InProgress,
     /// The learner lacks too many entries: as a voter, it could delay the cluster (thesis 4.2.1).
-    #[error("cannot make {0} a voter: it has not caught up with the log; retry later")]
+    #[error("{0} has not caught up with the log yet")]
     Behind(NodeId),
     /// Of the voters after the change, fewer than a majority have replied within an election
     /// timeout. The change might never commit, and then it could not be undone either.

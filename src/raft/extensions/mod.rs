@@ -12,6 +12,7 @@
 //! | `stale_reads.rs` | an estimate of how stale a server's state is | |
 //! | `transfer.rs` | leadership transfer | thesis 3.10 |
 //! | `slow_disk.rs` | a leader hands over when its disk falls behind | |
+//! | `slow_elections.rs` | the election timeout grows if votes take longer | §5.6 |
 //! | `membership.rs` | adding and removing one server at a time | thesis 4 |
 //! | `repair.rs` | recovery after a disk loses acknowledged entries | |
 
@@ -21,6 +22,7 @@ mod pre_vote;
 pub(super) mod reads;
 mod repair;
 pub(super) mod slow_disk;
+mod slow_elections;
 pub(super) mod snapshot;
 pub(super) mod stale_reads;
 pub(super) mod transfer;

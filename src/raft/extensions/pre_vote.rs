@@ -42,6 +42,11 @@ impl Raft {
             let reply = PreVoteReply { term: self.term(), granted: false };
             return self.outbox.send_after(self.promise_term(), from, Message::PreVoteReply(reply));
         }
+        // The sender may be a candidate that has given up on a vote which still waits for this
+        // disk. It must get that vote before it campaigns again, to learn how slow this server is.
+        if self.waits_for_own_disk() {
+            return;
+        }
         let reply = PreVoteReply { term: request.term, granted: true };
         self.outbox.send_now(from, Message::PreVoteReply(reply));
     }

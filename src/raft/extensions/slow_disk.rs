@@ -11,25 +11,34 @@ use crate::raft::bugs::bug;
 use crate::raft::core::Raft;
 use crate::raft::types::{Index, Role};
 use labrpc::{NodeId, Time};
+use std::time::Duration;
 
 /// What the others had stored when the leader last looked at its disk.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct DiskCheck {
     at: Time,
     stored: Index,
+    /// An entry that the others have yet to store, and when the leader noticed it.
+    timed: Option<(Index, Time)>,
+    /// How long they took to store the last such entry.
+    others_take: Duration,
 }
 
 impl Raft {
     /// Starts a transfer if this disk still lacks an entry that the other servers stored at least
-    /// the longest election timeout ago. Call this at each timeout, because frequent reads postpone
-    /// the one for heartbeats.
+    /// the longest election timeout ago, or longer ago if they are slow too. Call this at each
+    /// timeout, because frequent reads postpone the one for heartbeats.
     pub(crate) fn hand_over_if_disk_lags(&mut self) {
-        let DiskCheck { at, stored } = self.disk_check;
-        let applies = self.config.check_quorum && self.volatile.role == Role::Leader;
-        if !applies || self.now < at + self.config.election_timeout.1 {
+        if !self.config.check_quorum || self.volatile.role != Role::Leader {
             return;
         }
-        self.disk_check = DiskCheck { at: self.now, stored: self.stored_by_others() };
+        let stored_now = self.stored_by_others();
+        self.time_others(stored_now);
+        let DiskCheck { at, stored, others_take, .. } = self.disk_check;
+        if self.now < at + self.allowance_for(others_take).max(self.config.election_timeout.1) {
+            return;
+        }
+        self.disk_check = DiskCheck { at: self.now, stored: stored_now, ..self.disk_check };
         bug!(in self.tuning, HungLeaderStays => return);
         if self.persistent.log.durable() >= stored || self.leader.transfer.is_some() {
             return;
@@ -40,6 +49,15 @@ impl Raft {
         if let Some(successor) = successor {
             self.on_transfer(successor);
         }
+    }
+
+    fn time_others(&mut self, stored: Index) {
+        let last = self.last_log().index;
+        let check = &mut self.disk_check;
+        if let Some((_, since)) = check.timed.take_if(|(index, _)| *index <= stored) {
+            check.others_take = self.now.since(since);
+        }
+        check.timed = check.timed.or((last > stored).then_some((last, self.now)));
     }
 
     /// The commit index, unless a voter waits for a snapshot. That comes from this disk, so the

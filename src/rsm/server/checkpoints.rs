@@ -52,7 +52,7 @@ pub(super) struct Checkpoints {
     /// The calls of [`Driver::checkpoint_if_idle`] since the last entry.
     idle_checks: u32,
     /// The last applied entry.
-    applied: EntryId,
+    pub(super) applied: EntryId,
     /// The approximate size of the log since the last checkpoint began, in bytes.
     log_bytes: u64,
     /// The approximate memory of the changes since then, in bytes.

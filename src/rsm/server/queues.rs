@@ -34,6 +34,7 @@ impl<M: StateMachine> Driver<M> {
             ("pending replies", self.pending_replies.operation_count()),
             ("proposals", self.proposals.len() + self.waiters.len()),
             ("reads", reads + self.queued_barrier_reads.len()),
+            ("held requests", self.held.len()),
             ("admitted commands", self.admission.unapplied.len()),
             ("background commands", self.reconciling.in_log + self.reconciling.waiting.len()),
             ("reservations of room", self.admission.room.has_claim().into()),

@@ -136,7 +136,7 @@ impl<M: StateMachine> Driver<M> {
                         "Raft confirms a read only after its index is applied"
                     );
                     self.has_caught_up = true;
-                    self.answer_queries(readers);
+                    self.answer_when_current(readers);
                 }
                 Err(ProposeError::NoEntryOfTerm) => self.queued_barrier_reads.extend(readers),
                 Err(error) if bug!(in self.env.tuning(), RefusedReadsKeepPlaces) => {

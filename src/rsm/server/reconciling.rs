@@ -24,6 +24,8 @@ pub(super) struct BackgroundCommand {
     bytes: Bytes,
     /// The command waits only while this server leads this term.
     leader_term: Option<Term>,
+    /// Whether commands of clients may have entered the log since the reconciler returned it.
+    has_waited: bool,
 }
 
 #[derive(Default)]
@@ -52,13 +54,14 @@ impl Reconciling {
 
 impl<M: StateMachine> Driver<M> {
     pub(super) fn poll_reconciler(&mut self, context: &mut Context<'_>) -> bool {
+        let leader_term = self.leader_term.filter(|_| !self.lacks_own_term());
         let Some(reconciler) = &mut self.reconciler else { return false };
         let it = &mut self.reconciling;
-        let leader_term = self.leader_term;
         it.waiting.retain(|command| command.leader_term == leader_term);
         it.backoff.take_if(|backoff| backoff.poll_unpin(context).is_ready());
         if !it.waiting.is_empty() {
             reconciler.on_delay();
+            it.waiting.iter_mut().for_each(|command| command.has_waited = true);
         }
         // A new command must not enter the queue before one that Raft may still reject.
         let must_pause =
@@ -81,7 +84,7 @@ impl<M: StateMachine> Driver<M> {
                 self.replica.apply(self.replica.applied(), &bytes);
                 continue;
             }
-            let command = BackgroundCommand { bytes, leader_term };
+            let command = BackgroundCommand { bytes, leader_term, has_waited: false };
             if settings::DUPLICATE_BACKGROUND_COMMANDS.happens(&self.env) {
                 self.reconciling.waiting.push(command.clone());
             }
@@ -100,7 +103,13 @@ impl<M: StateMachine> Driver<M> {
         it.backoff = None;
         it.in_log += it.waiting.len();
         it.unanswered += it.waiting.len();
-        for command in std::mem::take(&mut it.waiting) {
+        for mut command in std::mem::take(&mut it.waiting) {
+            if let Some(reconciler) = self.reconciler.as_mut().filter(|_| command.has_waited)
+                && let Ok(LogCommand::Sessionless(mut decoded)) = labgob::decode(&command.bytes)
+            {
+                reconciler.renew(&mut decoded);
+                command.bytes = encoded(&LogCommand::Sessionless(&decoded));
+            }
             self.propose_encoded(command.bytes.clone(), Waiter::Reconciler(command));
         }
         true

@@ -32,7 +32,7 @@ impl<M: StateMachine> Driver<M> {
                 Waiter::Client(key) => self.reply_outcome(key, outcome),
                 Waiter::Readers(readers) => {
                     self.barrier_in_flight = false;
-                    self.answer_queries(readers);
+                    self.answer_when_current(readers);
                 }
                 Waiter::Reconciler(_) => self.reconciling.in_log -= 1,
                 Waiter::Barrier(request) => self.respond(&request, Response::Committed(index)),

@@ -35,7 +35,8 @@ impl ShardKv {
         token: Option<&Bytes>,
     ) -> ApplyOutcome<GroupReply> {
         let at = (self.config.group, index);
-        let outcome = Shard::empty().apply_once(at, by, self.config.sessions, command, token);
+        let outcome =
+            Shard::empty().apply_once(at, by, (self.config.sessions, false), command, token);
         outcome.map(GroupReply::Done)
     }
 

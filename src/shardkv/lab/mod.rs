@@ -166,7 +166,9 @@ impl KvSystem for ShardlabShards {
 
     fn decode_ticks(&self, group: u32, bytes: &[u8]) -> Vec<(Option<u32>, ClockTick)> {
         match labgob::decode(bytes) {
-            Ok(LogCommand::Sessionless(GroupCommand::Ticks(ticks))) if group != MASTER => {
+            Ok(LogCommand::Sessionless(
+                GroupCommand::Ticks(ticks) | GroupCommand::StampedTicks { ticks, .. },
+            )) if group != MASTER => {
                 ticks.into_iter().map(|(shard, tick)| (Some(shard.0), tick)).collect()
             }
             _ => Vec::new(),

@@ -1,18 +1,18 @@
 //! All background work of a group's leader: it moves shards, and advances their clocks.
 
 use super::Migration;
-use crate::kvraft::store::ticker::Ticker;
+use super::clocks::ShardClocks;
+use crate::raft::Node;
 use crate::rsm::Reconciler;
 use crate::shardkv::machine::ShardKv;
 use crate::shardkv::operation::GroupCommand;
-use crate::shardmaster::ShardId;
 use labrpc::Term;
 use std::task::Context;
 
 /// The reconciler of a group.
 pub(in crate::shardkv) struct GroupReconciler {
     pub migration: Migration,
-    pub ticker: Ticker<ShardId>,
+    pub clocks: ShardClocks,
 }
 
 impl Reconciler<ShardKv> for GroupReconciler {
@@ -23,15 +23,29 @@ impl Reconciler<ShardKv> for GroupReconciler {
         leader_term: Option<Term>,
         in_log: usize,
     ) -> Vec<GroupCommand> {
-        let mut commands = self.migration.poll(context, machine, leader_term, in_log);
-        let ticks = self.ticker.poll_ticks(context, &machine.clocks(), leader_term, in_log);
-        if !ticks.is_empty() {
-            commands.push(GroupCommand::Ticks(ticks));
-        }
+        // A new group enables stamps before it adopts its first configuration.
+        let mut commands = self.clocks.poll(context, machine, leader_term, in_log);
+        commands.extend(self.migration.poll(context, machine, leader_term, in_log));
         commands
     }
 
     fn on_delay(&mut self) {
-        self.ticker.skip_delay();
+        self.clocks.skip_delay();
+    }
+
+    fn renew(&mut self, command: &mut GroupCommand) {
+        self.clocks.renew(command);
+    }
+
+    fn attach(&mut self, node: &Node) {
+        self.clocks.attach(node);
+    }
+
+    fn can_fall_behind(&self) -> bool {
+        true
+    }
+
+    fn is_behind(&self, machine: &ShardKv) -> bool {
+        self.clocks.is_behind(machine)
     }
 }

@@ -6,16 +6,16 @@ use crate::shardmaster::types::ShardId;
 use kvapi::ClockTick;
 
 impl ShardKv {
-    pub(crate) fn tick(&mut self, ticks: &[(ShardId, ClockTick)]) {
+    pub(crate) fn tick(&mut self, ticks: &[(ShardId, ClockTick)], stamp: Option<u64>) {
         for (shard, tick) in ticks {
-            self.owned.change(shard, |owned| owned.kv.tick(*tick));
+            self.owned.change(shard, |owned| owned.tick(*tick, stamp));
             self.track_expiry(*shard);
         }
     }
 
     /// Updates `expiring` after a shard has changed, arrived or left.
     pub(crate) fn track_expiry(&mut self, shard: ShardId) {
-        match self.owned.rows().get(&shard).and_then(|owned| owned.kv.clock_status()) {
+        match self.owned.rows().get(&shard).and_then(|owned| owned.clock_status()) {
             Some(status) => self.expiring.insert(shard, status),
             None => self.expiring.remove(&shard),
         };
@@ -26,6 +26,15 @@ impl ShardKv {
         if self.expiring.is_empty() {
             return Vec::new();
         }
-        self.expiring.iter().map(|(shard, status)| (*shard, *status)).collect()
+        self.clock_statuses().collect()
+    }
+
+    pub(crate) fn clock_statuses(&self) -> impl Iterator<Item = (ShardId, ClockStatus)> {
+        self.expiring.iter().map(|(shard, status)| (*shard, *status))
+    }
+
+    /// See [`GroupCommand::EnableStamps`](crate::shardkv::GroupCommand::EnableStamps).
+    pub(crate) fn has_stamps(&self) -> bool {
+        self.has_stamps
     }
 }

@@ -12,6 +12,7 @@
 
 pub(super) mod digest_table;
 mod expiry;
+pub(super) mod forgotten;
 pub(super) mod moving;
 pub(crate) mod receipts;
 mod snapshot;

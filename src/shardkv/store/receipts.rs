@@ -6,6 +6,8 @@
 //! with a token. If such a command arrives again, the shard does not execute it, and replies with
 //! the receipt.
 //!
+//! Of older receipts, it keeps [only fingerprints](super::forgotten).
+//!
 //! Receipts move with their shard, like sessions.
 
 use crate::kvraft::operation::{KvCommand, KvReply};
@@ -63,14 +65,16 @@ impl Receipts {
         Some((receipt.index, executed))
     }
 
-    /// Adds the receipt of a command that [`Receipts::find`] did not find.
+    /// Adds the receipt of a command that [`Receipts::find`] did not find. Returns the
+    /// [`fingerprint`] of each receipt that it evicts.
     pub fn record(
         &mut self,
         token: &Bytes,
         command: &KvCommand,
         index: Index,
         executed: &Executed,
-    ) {
+    ) -> Vec<u64> {
+        let mut evicted = Vec::new();
         let mut reply = match &executed.reply {
             // The value can be large, and the program can read it.
             KvReply::CasFailed { version, .. } => {
@@ -93,8 +97,10 @@ impl Receipts {
             && let Some(oldest) = self.order.pop_front()
             && let Some(receipt) = self.table.remove(&oldest)
         {
+            evicted.push(digest::of(&oldest));
             self.sum = self.sum.wrapping_sub(digest::of(&(oldest, receipt)));
         }
+        evicted
     }
 
     /// The number of the next receipt.
@@ -136,6 +142,11 @@ impl Receipts {
         }
         Ok(receipts)
     }
+}
+
+/// Identifies the receipt of a command in eight bytes.
+pub(crate) fn fingerprint(token: &Bytes, command: &KvCommand) -> u64 {
+    digest::of(&id(token, command))
 }
 
 fn id(token: &Bytes, command: &KvCommand) -> ReceiptId {

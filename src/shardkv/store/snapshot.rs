@@ -35,6 +35,9 @@ impl ShardKv {
             codec::put(bytes, &(key, frozen.to));
             frozen.content.put(bytes);
         }
+        if self.has_stamps {
+            codec::put(bytes, &true);
+        }
     }
 
     pub(crate) fn read_snapshot(
@@ -64,6 +67,7 @@ impl ShardKv {
             let ((shard, config), to) = codec::take(bytes)?;
             state.frozen.insert((shard, config), Frozen::new(to, Shard::take(shard, bytes)?));
         }
+        state.has_stamps = !bytes.is_empty() && codec::take(bytes)?;
         if bytes.is_empty() && !state.current.shards.is_empty() {
             Ok(state)
         } else {

@@ -98,6 +98,11 @@ fn serve(
         let kept = if flow == Flow::NeedInput { input.len() } else { 0 };
         assert!(kept <= MAX_LINE + 1, "the connection keeps {kept} bytes");
         largest = largest.max(output.len());
+        // The errors after an unknown outcome depend on how much input has arrived.
+        if connection.is_abandoned() {
+            let error = b"-ERR outcome unknown";
+            output.truncate(output.windows(error.len()).position(|it| it == error).unwrap_or(0));
+        }
         digest = output.drain(..).fold(digest, add_to_digest);
     }
     ((digest, flow), largest)

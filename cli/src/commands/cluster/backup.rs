@@ -1,9 +1,9 @@
 //! `shardlab cluster backup` and `cluster restore`.
 
-use super::coverage::{describe_gap, keys, print_limits};
+use super::coverage::{describe_expired, describe_gap, keys, print_limits, print_lines};
 use super::rest_from::{Preference, RestFrom};
 use super::up::{self, UpArgs};
-use crate::commands::backup_file::{BackupInput, BackupOutput, input_path};
+use crate::commands::backup_file::{BackupInput, BackupOutput, check_protection, input_path};
 use crate::commands::disks::with_disk_warnings;
 use crate::commands::local::variable;
 use crate::commands::target::{ClusterArgs, DIR, ENDPOINT};
@@ -14,7 +14,7 @@ use clap::Parser;
 use server::ServiceStatus;
 use server::backup::{self, BackupError, Coverage, Summary};
 use server::client::{Client, ClientError};
-use server::{fullest_neighbor, inventory};
+use server::{Protection, fullest_neighbor, inventory, protection_of_backup};
 use shardlab::operations::{ClusterProcedures, GroupView};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -89,6 +89,10 @@ pub struct RestoreArgs {
     /// overwritten, and all other keys are left alone.
     #[arg(long)]
     force: bool,
+    /// Restore without the secret or the TLS of the cluster that the backup comes from. By default,
+    /// a new cluster gets its own, and a running cluster must have them.
+    #[arg(long)]
+    drop_protection: bool,
     /// Timeout for each step when using --endpoint [default: 30s]
     #[arg(long, value_name = "DURATION", value_parser = positive_duration)]
     timeout: Option<Duration>,
@@ -179,7 +183,7 @@ pub async fn restore(mut args: RestoreArgs) -> CliResult {
     // Before anything is created.
     let files = RestoreFiles::examine(&args)?;
     if let Some(target) = running {
-        let (id, restored) = files.fill_running_cluster(&target, args.force).await?;
+        let (id, restored) = files.fill_running_cluster(&target, &args).await?;
         return print(format!("restored {} to cluster {id}\n", describe(restored)));
     }
     args.cluster.shards = args.cluster.shards.or(Some(files.coverage.summary.shards));
@@ -192,7 +196,8 @@ pub async fn restore(mut args: RestoreArgs) -> CliResult {
         RestoreError::Other(error) => error,
     };
     let fill = async |client: &Client| files.fill(client).await.map_err(explain);
-    let (id, restored) = up::restore(&args.cluster, fill).await?;
+    let protection = if args.drop_protection { Protection::default() } else { files.protection };
+    let (id, restored) = up::restore(args.cluster, protection, fill).await?;
     let restored = describe(restored);
     print(format!("restored {restored} as cluster {id}; start it with `cluster up --dir {dir}`\n"))
 }
@@ -243,6 +248,7 @@ struct RestoreFiles {
     backup: BackupInput,
     coverage: Coverage,
     rest: Option<RestFrom>,
+    protection: Protection,
 }
 
 impl RestoreFiles {
@@ -266,7 +272,8 @@ impl RestoreFiles {
                  --partial"
             )));
         }
-        Ok(RestoreFiles { backup, coverage, rest })
+        let protection = backup.check(protection_of_backup)?;
+        Ok(RestoreFiles { backup, coverage, rest, protection })
     }
 
     /// Returns the totals of both files.
@@ -274,7 +281,8 @@ impl RestoreFiles {
         if let Some(rest) = &self.rest {
             return rest.fill(client, (&self.backup, &self.coverage)).await;
         }
-        backup::restore(client, self.backup.path()).await?;
+        let expired = backup::restore(client, self.backup.path()).await?;
+        print_lines([describe_expired(expired)])?;
         print_limits(inventory(&self.coverage))?;
         Ok(self.coverage.summary)
     }
@@ -283,13 +291,14 @@ impl RestoreFiles {
     async fn fill_running_cluster(
         &self,
         target: &ClusterArgs,
-        force: bool,
+        args: &RestoreArgs,
     ) -> Result<(u64, Summary), CliError> {
         let (client, _) = target.connect().await?;
+        check_protection(self.protection, client.protection(), args.drop_protection)?;
         // Counting also waits until each shard is served.
         let id = client.cluster_id();
         let count = client.count().await?;
-        if count > 0 && !force {
+        if count > 0 && !args.force {
             return Err(CliError::failed(format!(
                 "cluster {id} already has {}: restore to an empty cluster, or overwrite keys with \
                  --force",

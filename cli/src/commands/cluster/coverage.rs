@@ -44,3 +44,7 @@ pub(super) fn print_lines(lines: impl IntoIterator<Item = Option<String>>) -> Cl
 pub(super) fn print_limits(saved: &Inventory) -> CliResult {
     print_lines([describe_gap(saved), describe_unconfirmed(saved)])
 }
+
+pub(super) fn describe_expired(count: u64) -> Option<String> {
+    (count > 0).then(|| format!("left out {} whose TTL has ended since the backup", keys(count)))
+}

@@ -42,11 +42,25 @@ impl ProtocolArgs {
         self.grpc.or(self.redis).or(self.memcached).is_some() || self.redis_redirects
     }
 
+    /// Refuses a port that would bypass the secret or the certificates of the cluster.
+    pub fn check_memcached(&self, is_protected: bool, is_allowed: bool) -> CliResult {
+        if self.memcached.is_some() && is_protected && !is_allowed {
+            return Err(CliError::usage(
+                "memcached has no passwords, so a cluster with a secret or TLS needs --tls-all to \
+                 serve it",
+            ));
+        }
+        Ok(())
+    }
+
     /// Gives each node the ports that it lacks.
     pub fn apply(&self, config: &mut ClusterConfig, is_new: bool) -> CliResult {
         let before = &config.clone();
-        // These ports are open to all users of the machine, in contrast to such a cluster.
-        let is_protected = before.secret_file.is_some() || before.tls.is_some();
+        let is_protected = before.is_protected();
+        self.check_memcached(
+            is_protected,
+            before.memcached.tls || before.memcached.unauthenticated,
+        )?;
         let default = (is_new && !is_protected).then_some(None);
         let redis = self.redis.or(default);
         let memcached = self.memcached.or(default);
@@ -99,7 +113,12 @@ pub fn connection_hints(config: &ClusterConfig) -> String {
             format!(" --tls --cacert {ca} --cert {cert} --key {key}")
         });
         let tls = tls.unwrap_or_default();
-        hints += &format!("Redis clients: redis-cli{follow} -h {host} -p {port}{tls}\n");
+        let password =
+            config.http.token_file.as_ref().filter(|_| tls.is_empty() && config.is_protected());
+        let password = password.map_or(String::new(), |file| {
+            format!("REDISCLI_AUTH=$(cat {}) ", userio::path::quoted(file))
+        });
+        hints += &format!("Redis clients: {password}redis-cli{follow} -h {host} -p {port}{tls}\n");
     }
     if let Some(address) = addresses.memcached {
         let discovery = addresses.discovery.map(|address| format!(", discovery at {address}"));

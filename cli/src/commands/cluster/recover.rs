@@ -2,8 +2,7 @@
 
 use super::coverage::{describe_gap, describe_unconfirmed, keys};
 use crate::commands::backup_file::BackupOutput;
-use crate::commands::local::{LocalCluster, variable};
-use crate::commands::target::{ClusterArgs, SECRET};
+use crate::commands::target::ClusterArgs;
 use crate::commands::{CliError, CliResult, print};
 use clap::Parser;
 use server::backup::BackupError;
@@ -60,7 +59,7 @@ pub(super) async fn recover(args: &RecoverArgs) -> CliResult {
     });
     let Some((report, count)) = saved? else {
         return Err(CliError::failed(
-            "nothing to recover: the controller and all groups have a majority; use `cluster backup`",
+            "nothing to recover: the controller and all groups with shards have a majority; use `cluster backup`",
         ));
     };
     let mut lines = Vec::from_iter(report.lost.iter().map(ToString::to_string));
@@ -74,14 +73,10 @@ pub(super) async fn recover(args: &RecoverArgs) -> CliResult {
     output.report_saved(&keys(count))?;
     let is_file = !output.is_standard_output && output.path.is_file();
     let file = if is_file { quoted(&output.path) } else { "FILE".into() };
-    let protection = match &local {
-        Some(local) => configured_protection(local),
-        None => protection_of_connection(cluster)?,
-    };
-    output.report(&next_step(&file, &report.inventory, &protection))
+    output.report(&next_step(&file, &report.inventory))
 }
 
-fn next_step(file: &str, saved: &Inventory, protection: &str) -> String {
+fn next_step(file: &str, saved: &Inventory) -> String {
     let rest = if saved.is_partial() { " --rest-from LATEST_BACKUP" } else { "" };
     let other_way = if saved.is_partial() {
         "; if you have no backup, use --partial instead of --rest-from"
@@ -92,29 +87,7 @@ fn next_step(file: &str, saved: &Inventory, protection: &str) -> String {
     };
     format!(
         "stop this cluster but keep its files, and continue with `cluster restore {file}{rest} \
-         --dir NEW_DIR{protection}`, adding options such as --groups and --http as \
+         --dir NEW_DIR`, adding options such as --groups and --http as \
          needed{other_way}"
     )
-}
-
-/// The options that protect a new cluster at least as well as this one.
-fn configured_protection(local: &LocalCluster) -> String {
-    let config = &local.config;
-    let tls = if config.http.tls || config.grpc.tls || config.redis.tls || config.memcached.tls {
-        " --tls-all"
-    } else if config.tls.is_some() {
-        " --tls"
-    } else {
-        ""
-    };
-    let secret = config.secret_file.as_ref().map(|file| format!(" --secret-file {}", quoted(file)));
-    format!("{tls}{}", secret.unwrap_or_default())
-}
-
-/// Likewise without the configuration. The clients' ports may have had TLS too.
-fn protection_of_connection(cluster: &ClusterArgs) -> Result<String, CliError> {
-    let tls = if cluster.tls.files()?.is_some() { " --tls-all" } else { "" };
-    let secret = cluster.secret_file.as_ref().map(quoted);
-    let secret = secret.or_else(|| variable(SECRET).map(|_| "SECRET_FILE".into()));
-    Ok(format!("{tls}{}", secret.map(|file| format!(" --secret-file {file}")).unwrap_or_default()))
 }

@@ -1,7 +1,9 @@
 //! `cluster restore --rest-from`: takes each shard from the better of two backups.
 
 use super::backup::RestoreError;
-use super::coverage::{describe_moved, describe_unconfirmed, keys, print_lines, some_shards};
+use super::coverage::{
+    describe_expired, describe_moved, describe_unconfirmed, keys, print_lines, some_shards,
+};
 use crate::commands::backup_file::BackupInput;
 use crate::commands::{CliError, print};
 use labrpc::Tuning;
@@ -74,12 +76,14 @@ impl RestFrom {
             (&self.choice.unknown, preferred, "it is unknown which copy is newer (see --prefer)"),
         ] {
             let Some(named) = some_shards(shards, total.shards) else { continue };
-            let taken = restore_shards(client, input.path(), (shards, total.shards)).await?;
+            let (taken, expired) =
+                restore_shards(client, input.path(), (shards, total.shards)).await?;
             print(format!(
                 "took {} in {named} from `{}`: {reason}\n",
                 keys(taken.keys),
                 input.name()
             ))?;
+            print_lines([describe_expired(expired)])?;
             total.keys += taken.keys;
             total.bytes += taken.bytes;
             let copies = inventory(coverage).copies.iter();

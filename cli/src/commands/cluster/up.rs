@@ -3,9 +3,11 @@
 use super::protocol_args::{ProtocolArgs, connection_hints};
 use super::requests::STATUS_TIMEOUT;
 use crate::commands::local::{
-    CONFIG_FILE, LocalCluster, LocalNodes, LocalPorts, POLL_INTERVAL, add_nodes, check_format,
-    describe_stopped, group_node_names, last_error, lock_for_up, require_here, require_stopped,
+    CONFIG_FILE, LocalCluster, LocalNodes, LocalPorts, POLL_INTERVAL, SECRET_FILE, TOKEN_FILE,
+    add_nodes, check_format, create_credential, describe_stopped, group_node_names, last_error,
+    lock_for_up, require_here, require_stopped, secret_if_needed,
 };
+use crate::commands::progress::note;
 use crate::commands::storage_args::StorageArgs;
 use crate::commands::{CliError, CliResult, print, shutdown_signal};
 use clap::Parser;
@@ -16,7 +18,7 @@ use server::{
     CertificateAuthority, ClusterConfig, NodeConfig, NodeInfo, NodeRole, ServiceStatus, Status,
     TlsFiles, table_with,
 };
-use server::{PortExposure, cluster_exposure};
+use server::{PortExposure, Protection, cluster_exposure};
 use shardlab::shardmaster::{ConfigNum, GroupId};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -24,7 +26,6 @@ use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::time::{Duration, Instant};
-use userio::{WriteRule, write_file_as};
 
 /// Timeout for starting all nodes and electing leaders.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
@@ -49,12 +50,14 @@ pub struct UpArgs {
     /// Create this many shards. The number cannot change later [default: 16]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub shards: Option<u32>,
-    /// Require all nodes and clients to authenticate with the shared secret in this file. An
-    /// existing cluster keeps its secret.
+    /// Require all nodes and the `shardlab` command to authenticate with the shared secret in this
+    /// file, and HTTP, gRPC and Redis clients with the token in DIR/http-token. An existing cluster
+    /// keeps its secret.
     #[arg(long, value_name = "FILE")]
     pub secret_file: Option<PathBuf>,
     /// Use TLS for connections between nodes and from the `shardlab` command. This creates a CA and
-    /// certificates in DIR/tls. HTTP, gRPC, Redis and memcached connections stay unencrypted.
+    /// certificates in DIR/tls. HTTP, gRPC and Redis connections stay unencrypted, and need the
+    /// token in DIR/http-token.
     #[arg(long)]
     tls: bool,
     /// Like --tls, but also use TLS for HTTP, gRPC, Redis and memcached, so every client needs a
@@ -111,14 +114,16 @@ pub async fn up(args: UpArgs) -> CliResult {
     print(describe_stopped(stopped?))
 }
 
-/// Creates a cluster, lets `fill` write its keys, and stops it. Returns its id too.
+/// Creates a cluster, lets `fill` write its keys, and stops it. Returns its id too. The cluster has
+/// at least this protection.
 pub async fn restore<T>(
-    args: &UpArgs,
+    mut args: UpArgs,
+    protection: Protection,
     fill: impl AsyncFnOnce(&Client) -> Result<T, CliError>,
 ) -> Result<(u64, T), CliError> {
     let shutdown = shutdown_signal()?;
     let _lock = lock_for_up(&args.dir, "cluster up")?;
-    let dir = args.dir.display();
+    let dir = args.dir.display().to_string();
     if args.dir.join(CONFIG_FILE).exists() {
         return Err(CliError::usage(format!(
             "`{dir}` already contains a cluster: use a new --dir"
@@ -126,7 +131,19 @@ pub async fn restore<T>(
     }
     let marker = args.dir.join(RESTORING);
     File::create(&marker).map_err(CliError::failed)?;
-    let local = prepare(args)?;
+    if protection.has_tls && !args.wants_tls() {
+        note("the original cluster had TLS, so every port of the new one has too");
+        args.tls_all = true;
+    }
+    if protection.has_secret && args.secret_file.is_none() {
+        let file = args.secret_file.insert(args.dir.join(SECRET_FILE));
+        create_credential(file)?;
+        note(&format!(
+            "the original cluster had a secret, so the new one has `{}`",
+            file.display()
+        ));
+    }
+    let local = prepare(&args)?;
     let mut supervisor = LocalCluster::supervisor();
     let run = async {
         let (client, _) = start(&local, &mut supervisor).await?;
@@ -146,6 +163,9 @@ pub async fn restore<T>(
 fn prepare(args: &UpArgs) -> Result<LocalCluster, CliError> {
     let file = args.dir.join(CONFIG_FILE);
     let is_new = !file.exists();
+    if is_new {
+        args.protocols.check_memcached(args.secret_file.is_some() || args.tls, args.tls_all)?;
+    }
     let config = if is_new { create_cluster(args, &file)? } else { load_cluster(args, &file)? };
     let mut local = LocalCluster { file, config };
     let before = local.config.clone();
@@ -165,6 +185,9 @@ fn prepare(args: &UpArgs) -> Result<LocalCluster, CliError> {
         enable_http(&mut local, port)?;
     }
     args.protocols.apply(&mut local.config, is_new)?;
+    if args.http.is_some() || needs_token(&local.config) {
+        local.config.http.token_file.get_or_insert(args.dir.join(TOKEN_FILE));
+    }
     if local.config == before {
         return Ok(local);
     }
@@ -172,10 +195,20 @@ fn prepare(args: &UpArgs) -> Result<LocalCluster, CliError> {
     require_stopped(local.nodes(), option, "cluster down")?;
     let token_file = &local.config.http.token_file;
     if let (None, Some(path)) = (&before.http.token_file, token_file) {
-        create_token(path)?;
+        create_credential(path)?;
     }
     local.save()?;
     Ok(local)
+}
+
+/// Whether a client port would bypass the secret or the certificates of the cluster.
+fn needs_token(config: &ClusterConfig) -> bool {
+    let has_plain_port = |node| {
+        config.http_listen(node).is_some() && !config.http.tls
+            || config.grpc_listen(node).is_some() && !config.grpc.tls
+            || config.protocols_listen(node).redis.is_some() && !config.redis.tls
+    };
+    config.is_protected() && config.nodes.values().any(has_plain_port)
 }
 
 /// An option that has caused the difference between two configurations.
@@ -186,12 +219,12 @@ fn changing_option(args: &UpArgs, old: &ClusterConfig, new: &ClusterConfig) -> &
     let changes = [
         (old.storage != new.storage, args.storage.option()),
         (differs(|node| &node.http), "--http"),
-        (old.http.token_file != new.http.token_file, "--http"),
         (differs(|node| &node.grpc), "--grpc"),
         (differs(|node| &node.protocols.redis), "--redis"),
         (differs(|node| &node.protocols.memcached), "--memcached"),
         (differs(|node| &node.protocols.discovery), "--memcached"),
         (old.redis.redirects != new.redis.redirects, "--redis-redirects"),
+        (old.http.token_file != new.http.token_file, "the token of its client ports"),
     ];
     changes.into_iter().find(|(has_changed, _)| *has_changed).map_or("--tls-all", |it| it.1)
 }
@@ -215,7 +248,11 @@ fn create_cluster(args: &UpArgs, file: &Path) -> Result<ClusterConfig, CliError>
     let mut config = ClusterConfig::new(u64::from(u32::from_le_bytes(id)).max(1));
     config.shards = args.shards.unwrap_or(config.shards);
     config.storage = args.storage.apply(config.storage);
-    let secret_file = args.secret_file.as_deref().map(std::path::absolute);
+    let secret_file = match &args.secret_file {
+        None if !args.wants_tls() => secret_if_needed(&args.dir)?,
+        given => given.clone(),
+    };
+    let secret_file = secret_file.as_deref().map(std::path::absolute);
     config.secret_file = secret_file.transpose().map_err(CliError::failed)?;
     config.secret().map_err(CliError::usage)?;
     if args.wants_tls() {
@@ -234,7 +271,7 @@ fn create_cluster(args: &UpArgs, file: &Path) -> Result<ClusterConfig, CliError>
     Ok(config)
 }
 
-/// Gives each node a port for HTTP, and names the file of the token.
+/// Gives each node a port for HTTP.
 fn enable_http(local: &mut LocalCluster, port: u16) -> CliResult {
     // Each node gets its own port, so the common one is free.
     let mut ports =
@@ -247,19 +284,7 @@ fn enable_http(local: &mut LocalCluster, port: u16) -> CliResult {
             node.http = Some(ports.exactly(port)?);
         }
     }
-    let path = local.file.with_file_name("http-token");
-    local.config.http.token_file.get_or_insert(path);
     Ok(())
-}
-
-/// Creates the token that permits the control of nodes.
-fn create_token(path: &Path) -> CliResult {
-    let mut bytes = [0; 16];
-    getrandom::fill(&mut bytes).map_err(CliError::failed)?;
-    let token = format!("{:032x}", u128::from_be_bytes(bytes));
-    // Other users must not read it at any time.
-    write_file_as(WriteRule::Fresh(0o600), path, token.as_bytes())
-        .map_err(|error| CliError::failed(format!("cannot write `{}`: {error}", path.display())))
 }
 
 /// Loads an existing cluster. Fails if the options do not match the cluster.

@@ -15,6 +15,9 @@ use shardlab::kvraft::Expect;
 use shardlab::shardkv::ScanCursor;
 use std::time::Duration;
 
+/// How many keys of a scan the shell gets for completion.
+const COMPLETED_KEYS: usize = 10_000;
+
 #[derive(Subcommand)]
 pub enum KvOperation {
     /// Print the value of a key. Exits with 1 if the key does not exist.
@@ -81,9 +84,9 @@ pub enum KvOperation {
         /// Start after this key. To resume a scan, pass the last key it printed.
         #[arg(long, value_name = "KEY")]
         after: Option<String>,
-        /// Print at most this many keys.
-        #[arg(long, value_name = "N", default_value_t = 1_000)]
-        limit: u64,
+        /// Print at most this many keys [default: all]
+        #[arg(long, value_name = "N")]
+        limit: Option<u64>,
     },
 }
 
@@ -106,7 +109,11 @@ struct Condition {
     /// Write only if the key does not exist.
     #[arg(long)]
     absent: bool,
-    /// Write only if the key currently has this version or HTTP ETag.
+    /// Write only if the key has not been written or deleted since `kv get --json` printed this
+    /// tag. An HTTP ETag works too.
+    #[arg(long)]
+    tag: Option<u64>,
+    /// Write only if the key has been written this many times since it was last created.
     #[arg(long)]
     version: Option<u64>,
 }
@@ -114,7 +121,7 @@ struct Condition {
 impl Condition {
     fn to_expect(&self, expected: Option<Bytes>) -> Expect {
         // With `--absent` there is no expected value.
-        self.version.map_or(Expect::Value(expected), Expect::Version)
+        self.tag.or(self.version).map_or(Expect::Value(expected), Expect::Version)
     }
 }
 
@@ -186,12 +193,14 @@ async fn execute_on(
             if raw && json {
                 userio::errln!("note: --raw has no effect with --json");
             }
-            let (found, version) = get(client, key.clone(), stale).await?;
+            let (found, version, tag) = get(client, key.clone(), stale, json).await?;
             let found = found.ok_or_else(|| absent(&key))?;
             if json {
                 let key = json_text(&key);
                 let value = json_text(&found);
-                print(json_line(&json!({ "key": key, "value": value, "version": version })))?;
+                print(json_line(
+                    &json!({ "key": key, "value": value, "version": version, "tag": tag }),
+                ))?;
             } else {
                 print(if raw { found.into() } else { format.value_line(&found, &['\n', '\t']) })?;
             }
@@ -231,30 +240,37 @@ async fn execute_on(
         }
         KvOperation::Scan { prefix, after, limit } => {
             let after = after.map(|key| format.parse(&key)).transpose()?;
-            return scan(client, format.parse(&prefix)?, after, limit, format).await;
+            return scan(client, format.parse(&prefix)?, after, limit.unwrap_or(u64::MAX), format)
+                .await;
         }
     }
     Ok(Vec::new())
 }
 
-/// Reads a value and its version. If the value may be out of date, prints its age.
+/// Reads a value with its version, and on request its tag. If the value may be out of date, prints
+/// its age.
 async fn get(
     client: &Client,
     key: Bytes,
     stale: bool,
-) -> Result<(Option<Bytes>, u64), ClientError> {
-    if !stale {
-        return client.read(key).await;
-    }
-    let read = client.read_with(key, Consistency::Stale).await?;
+    needs_tag: bool,
+) -> Result<(Option<Bytes>, u64, Option<u64>), ClientError> {
+    let consistency = if stale { Consistency::Stale } else { Consistency::Linearizable };
+    // A tag needs the controller, and a stale read should not.
+    let (read, tag) = match needs_tag && !stale {
+        true => {
+            client.read_with_tag(key, consistency).await.map(|(read, tag)| (read, Some(tag)))?
+        }
+        false => (client.read_with(key, consistency).await?, None),
+    };
     if let Some(age) = read.age {
         let index = read.index.0;
         userio::errln!("as of log entry {index}; writes of the last {age:?} may be missing");
     }
-    Ok((read.value, read.version))
+    Ok((read.value, read.version, tag))
 }
 
-/// Prints keys and values, with several requests if necessary. Returns the keys.
+/// Prints keys and values, with several requests if necessary. Returns the first keys.
 async fn scan(
     client: &Client,
     prefix: Bytes,
@@ -267,16 +283,17 @@ async fn scan(
         false => format.line(key, Some(value)),
     };
     let mut found = Vec::new();
+    let mut missing = limit;
     let mut cursor = ScanCursor::new(prefix, after);
     loop {
-        let missing = limit - found.len() as u64;
         let (items, more) = client.scan_next(&mut cursor, missing).await?;
         print(Vec::from_iter(items.iter().map(line)).concat())?;
-        found.extend(items.into_iter().map(|(key, _)| key));
+        missing -= items.len() as u64;
+        found.extend(items.into_iter().map(|(key, _)| key).take(COMPLETED_KEYS - found.len()));
         if !more {
             return Ok(found);
         }
-        if found.len() as u64 >= limit {
+        if missing == 0 {
             userio::errln!(
                 "there are more keys: use a higher --limit, or continue with --after KEY"
             );

@@ -3,7 +3,7 @@
 use super::operation::{KvOperation, execute};
 use crate::commands::key_format::KeyFormat;
 use crate::commands::{CliError, CliResult, print};
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use rustyline::completion::Completer;
 use rustyline::error::ReadlineError;
 use rustyline::highlight::Highlighter;
@@ -15,7 +15,7 @@ use server::client::Client;
 use std::collections::BTreeSet;
 use std::io::{BufRead, IsTerminal, stdin};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, LazyLock, Mutex};
 use userio::text::{TextLimits, TextReader};
 
 pub const HELP: &str = "\
@@ -150,7 +150,10 @@ fn parse(line: &str) -> Result<ParsedLine, CliError> {
     if words.is_empty() {
         return Ok(ParsedLine::Empty);
     }
-    match ShellLine::try_parse_from(words) {
+    // Building the parser takes longer than executing a command.
+    static PARSER: LazyLock<Mutex<clap::Command>> = LazyLock::new(|| ShellLine::command().into());
+    let matches = labrpc::lock(&PARSER).try_get_matches_from_mut(words);
+    match matches.and_then(|matches| ShellLine::from_arg_matches(&matches)) {
         Ok(ShellLine { command: LineCommand::Operation(operation) }) => {
             Ok(ParsedLine::Operation(operation))
         }
@@ -217,6 +220,8 @@ fn history_file() -> Option<PathBuf> {
     let state = state.or_else(|| Some(std::env::home_dir()?.join(".local/state")))?;
     let dir = state.join("shardlab");
     std::fs::create_dir_all(&dir).ok()?;
+    // The commands contain values.
+    userio::make_private(&dir).ok()?;
     Some(dir.join("kv-history"))
 }
 

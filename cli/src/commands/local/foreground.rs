@@ -3,16 +3,22 @@
 use crate::commands::{CliError, CliResult, runtime_error, shutdown_signal};
 use clap::ValueEnum;
 use futures::future::LocalBoxFuture;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use serde_json::Value;
+use rustix::fs::Mode;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit, umask};
+use serde_json::{Value, json};
+use server::log_queue::LogQueue;
 use server::names;
 use server::node::NodeError;
 use std::io::{self, IsTerminal, Write};
+use std::time::Duration;
 use tokio::runtime::Builder;
 use tracing_subscriber::Layer;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
+
+/// How long a node that ends waits for the reader of its log.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy, ValueEnum)]
 pub enum LogFormat {
@@ -21,7 +27,7 @@ pub enum LogFormat {
 }
 
 /// Standard error, with the names of nodes instead of their ids. Each write is one whole event.
-struct NamedLog(LogFormat);
+struct NamedLog(LogFormat, LogQueue);
 
 impl Write for NamedLog {
     fn write(&mut self, event: &[u8]) -> io::Result<usize> {
@@ -38,11 +44,12 @@ impl Write for NamedLog {
                 format!("{fields}\n")
             }
         };
-        io::stderr().write_all(line.as_bytes()).map(|()| event.len())
+        self.1.push(line);
+        Ok(event.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        io::stderr().flush()
+        Ok(())
     }
 }
 
@@ -62,28 +69,42 @@ fn raise_descriptor_limit() {
 
 /// Sets up the limits, the allocator and the log of a node. This may replace the process, so call
 /// it early.
-pub fn prepare(storage: &server::StorageConfig, format: LogFormat, filter: Targets) {
+pub fn prepare(storage: &server::StorageConfig, format: LogFormat, filter: Targets) -> LogQueue {
+    // Whatever a node writes can contain keys and values.
+    umask(Mode::RWXG | Mode::RWXO);
     raise_descriptor_limit();
     let allocator = storage.budget().map_or(Ok(()), |_| shardlab_allocator::make_compact());
     shardlab_allocator::keep_freed_memory();
-    init_log(format, filter);
+    let log = init_log(format, filter);
     if let Err(error) = allocator {
         tracing::warn!("cannot change the allocator, so the node may exceed `memory`: {error}");
     }
+    log
 }
 
 /// Sends the log to standard error.
-fn init_log(format: LogFormat, filter: Targets) {
-    let lines = tracing_subscriber::fmt::layer().with_writer(move || NamedLog(format));
+fn init_log(format: LogFormat, filter: Targets) -> LogQueue {
+    let queue = LogQueue::start(io::stderr(), move |count| {
+        let message = format!("dropped {count} log lines, because nobody read them in time");
+        match format {
+            LogFormat::Text => format!("WARN {message}\n"),
+            LogFormat::Json => format!("{}\n", json!({ "level": "WARN", "message": message })),
+        }
+    });
+    let shared = queue.clone();
+    let lines =
+        tracing_subscriber::fmt::layer().with_writer(move || NamedLog(format, shared.clone()));
     let lines = match format {
         LogFormat::Text => lines.with_ansi(io::stderr().is_terminal()).boxed(),
         LogFormat::Json => lines.json().flatten_event(true).boxed(),
     };
     tracing_subscriber::registry().with(lines.with_filter(filter)).init();
+    queue
 }
 
 /// Runs a node. Its argument completes when a signal asks the process to stop.
 pub fn run(
+    log: &LogQueue,
     runtime: &mut Builder,
     node: impl AsyncFnOnce(LocalBoxFuture<'static, ()>) -> Result<(), NodeError>,
 ) -> CliResult {
@@ -96,5 +117,9 @@ pub fn run(
     });
     // Do not wait for DNS lookups in other threads.
     runtime.shutdown_background();
+    if !log.flush(FLUSH_TIMEOUT) {
+        // Printing the error would wait for the same reader.
+        std::process::exit(result.is_err().into());
+    }
     result
 }

@@ -161,6 +161,11 @@ pub fn lock_for_up(dir: &Path, command: &str) -> Result<UpLock, CliError> {
         CliError::failed(format!("cannot create `{}`: {error}", path.display()))
     };
     create_dir_durably(dir).map_err(|error| failed(dir, error))?;
+    // A node does this when it starts, but removed and replaced nodes never start again.
+    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
+    for node in entries.filter(|path| path.join("pid").exists() && path.join("disk").exists()) {
+        _ = userio::make_private(&node);
+    }
     let path = dir.join(UP_LOCK);
     let file = File::options().create(true).append(true).open(&path);
     let mut file = file.map_err(|error| failed(&path, error))?;

@@ -1,7 +1,7 @@
 //! `ring scan`, `ring backup` and `ring restore`.
 
 use super::LocalRing;
-use crate::commands::backup_file::{BackupInput, BackupOutput, input_path};
+use crate::commands::backup_file::{BackupInput, BackupOutput, check_protection, input_path};
 use crate::commands::key_format::KeyFormat;
 use crate::commands::progress::note;
 use crate::commands::{CliError, CliResult, print};
@@ -26,9 +26,9 @@ pub struct RingScanArgs {
     /// Start after this key. To resume a scan, pass the last key it printed.
     #[arg(long, value_name = "KEY")]
     after: Option<String>,
-    /// Print at most this many keys.
-    #[arg(long, value_name = "N", default_value_t = 1_000)]
-    limit: usize,
+    /// Print at most this many keys [default: all]
+    #[arg(long, value_name = "N")]
+    limit: Option<usize>,
     /// Number of replicas that must reply for each key, not counting fallback nodes [default: the
     /// ring's read quorum]
     #[arg(long, value_name = "R")]
@@ -66,6 +66,10 @@ pub struct RingRestoreArgs {
     /// siblings, but deleted keys may reappear.
     #[arg(long)]
     force: bool,
+    /// Restore even if this ring lacks the secret or the TLS of the ring that the backup comes
+    /// from.
+    #[arg(long)]
+    drop_protection: bool,
 }
 
 /// Refuses an invalid `r` before it contacts a node.
@@ -107,7 +111,7 @@ pub async fn scan(ring: LocalRing, args: RingScanArgs) -> CliResult {
         });
         print(Vec::from_iter(lines).concat()).map_err(ScanError)
     };
-    let range = ScanRange { prefix, after, limit: args.limit };
+    let range = ScanRange { prefix, after, limit: args.limit.unwrap_or(usize::MAX) };
     let more = procedures::scan(ring_access(&connection), range, show).await.map_err(|it| it.0)?;
     if more {
         note("there are more keys: use a higher --limit, or continue with --after KEY");
@@ -152,6 +156,8 @@ pub async fn restore(ring: LocalRing, args: RingRestoreArgs) -> CliResult {
             json!(summary.lww_prefixes)
         )));
     }
+    let original = input.check(server::protection_of_backup)?;
+    check_protection(original, ring.file.protection(), args.drop_protection)?;
     let connection = connect(&ring, None).await?;
     let name = format!("ring {id}");
     if procedures::prepare_restore(ring_access(&connection), &name, args.force).await? {

@@ -2,6 +2,7 @@
 
 use super::{LocalRing, node_id};
 use crate::commands::key_format::KeyFormat;
+use crate::commands::progress::note;
 use crate::commands::value::ValueArgs;
 use crate::commands::{CliError, CliResult, print};
 use bytes::Bytes;
@@ -10,7 +11,7 @@ use labrpc::NodeId;
 use serde_json::json;
 use server::json_text;
 use server::key_text::{json_line, show};
-use shardlab::ring::{CausalContext, Quorums, Versions, WriteRequest};
+use shardlab::ring::{CausalContext, Quorums, RingError, Versions, WriteRequest};
 
 #[derive(Args)]
 struct RingKeyArgs {
@@ -125,7 +126,16 @@ pub async fn write(ring: &LocalRing, args: WriteArgs, value: Option<Bytes>) -> C
                 "the context is corrupt, or belongs to another key: use `ring get --json`",
             )
         })?,
-        None => clerk.get(key.clone(), quorums, connection.deadline()).await?.context,
+        None => match clerk.get(key.clone(), quorums, connection.deadline()).await {
+            // The value then becomes a sibling of any that the unreachable homes have.
+            Err(RingError::Unavailable)
+                if value.is_some() && quorums.is_some_and(|it| it.sloppy) =>
+            {
+                note("cannot read the key, so this write replaces none of its values");
+                CausalContext::default()
+            }
+            read => read?.context,
+        },
     };
     let write = WriteRequest { key, value, context, quorums };
     let written = clerk.write(write, connection.deadline()).await;

@@ -137,6 +137,9 @@ fn virtual_nodes() -> clap::builder::RangedI64ValueParser<u32> {
     clap::value_parser!(u32).range(1..=i64::from(MAX_VIRTUAL_NODES))
 }
 
+/// The time for a node to describe its disk.
+const DISK_REPORT_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// The ring that a command uses.
 struct LocalRing {
     file: RingFile,
@@ -174,7 +177,12 @@ impl LocalRing {
         }
         print(one.map_or_else(|| all.table(), |status| report::table(file, status, |_| false)))?;
         let mut drained = statuses.keys().filter(|id| is_drained(&statuses, **id));
-        drained.try_for_each(|id| print(format!("{id} has left, and is safe to switch off\n")))
+        drained.try_for_each(|id| print(format!("{id} has left, and is safe to switch off\n")))?;
+        let asked = statuses.keys().copied().filter(|id| via.is_none_or(|via| via == *id));
+        for problem in server::ask_for_disk_problems(&env, asked, DISK_REPORT_TIMEOUT).await {
+            userio::errln!("warning: {problem}");
+        }
+        Ok(())
     }
 }
 

@@ -3,8 +3,8 @@
 use super::{LocalRing, virtual_nodes};
 use crate::commands::local::foreground::{self, LogFormat};
 use crate::commands::local::{
-    LocalNode, LocalNodes, LocalPorts, POLL_INTERVAL, describe_stopped, lock_for_up,
-    require_stopped,
+    LocalNode, LocalNodes, LocalPorts, POLL_INTERVAL, SECRET_FILE, TOKEN_FILE, create_credential,
+    describe_stopped, lock_for_up, require_stopped, secret_if_needed,
 };
 use crate::commands::storage_args::StorageArgs;
 use crate::commands::{CliError, CliResult, print, shutdown_signal};
@@ -55,7 +55,7 @@ pub struct RingUpArgs {
     #[arg(long, value_name = "PORT", num_args = 0..=1, default_missing_value = "8000")]
     http: Option<u16>,
     /// Use TLS between nodes and for native clients, creating a CA and certificates in DIR/tls.
-    /// HTTP connections stay unencrypted.
+    /// HTTP connections stay unencrypted, and need the token in DIR/http-token.
     #[arg(long)]
     tls: bool,
     /// Like --tls, but also use TLS for HTTP, so every client needs a certificate. This setting is
@@ -129,6 +129,8 @@ pub async fn up(dir: &Path, args: &RingUpArgs, timeout: Duration) -> CliResult {
     if let Some(mut file) = new {
         if wants_tls {
             file.create_certificates().map_err(CliError::failed)?;
+        } else {
+            file.secret_file = secret_if_needed(dir)?.map(|_| SECRET_FILE.into());
         }
         file.http.tls = args.tls_all;
         save(&file)?;
@@ -149,6 +151,15 @@ pub async fn up(dir: &Path, args: &RingUpArgs, timeout: Duration) -> CliResult {
     if args.tls_all && !ring.file.http.tls {
         ring.require_stopped("--tls-all")?;
         ring.file.http.tls = true;
+        // Certificates replace the token that this command has created for plain HTTP.
+        ring.file.token_file.take_if(|file| *file == Path::new(TOKEN_FILE));
+        save(&ring.file)?;
+    }
+    let is_protected = ring.file.tls.is_some() || ring.file.secret_file.is_some();
+    let has_plain_http = !ring.file.http.tls && ring.file.members().any(|it| it.http.is_some());
+    if is_protected && has_plain_http && ring.file.token_file.is_none() {
+        create_credential(&dir.join(TOKEN_FILE))?;
+        ring.file.token_file = Some(TOKEN_FILE.into());
         save(&ring.file)?;
     }
     let mut supervisor = ring.supervisor();
@@ -215,9 +226,10 @@ pub async fn kill(ring: &LocalRing, id: NodeId) -> CliResult {
 pub fn run(ring: &LocalRing, id: NodeId, events: Option<&Path>) -> CliResult {
     ring.require_member(id)?;
     let storage = ring.file.storage;
-    foreground::prepare(&storage, LogFormat::Text, Targets::new().with_default(Level::INFO));
+    let log =
+        foreground::prepare(&storage, LogFormat::Text, Targets::new().with_default(Level::INFO));
     // One task does the work of the node. A second thread would only pass messages to it.
-    foreground::run(&mut Builder::new_current_thread(), async |stop| {
+    foreground::run(&log, &mut Builder::new_current_thread(), async |stop| {
         server::ring::run(&ring.file, id, events, stop).await
     })
 }

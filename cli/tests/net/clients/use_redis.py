@@ -44,7 +44,8 @@ def use_single_server(port):
 
 
 def use_cluster(port):
-    client = redis.RedisCluster("127.0.0.1", port)
+    with open("data/http-token") as token:
+        client = redis.RedisCluster("127.0.0.1", port, password=token.read())
     values = {f"py:{number}": b"%d" % number for number in range(100)}
     for key, value in values.items():
         assert client.set(key, value)

@@ -35,7 +35,7 @@ fn assert_converts(sandbox: &mut Sandbox, dir: &Path, expected: &str) {
     wait_until("the node serves", || sandbox.read("node").contains("is serving").then_some(()));
     sandbox.stop(node, "-KILL");
     assert_eq!((format(dir), &*keys(sandbox)), (2, expected));
-    assert!(sandbox.read("data/g1-1/owner").contains("format = 3"));
+    assert!(sandbox.read("data/g1-1/owner").contains("format = 4"));
 }
 
 /// Runs the node until strace makes one of its calls on the copy fail. Returns its output.

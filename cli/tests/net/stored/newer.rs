@@ -35,7 +35,7 @@ fn a_newer_cluster_is_refused() {
         "inspect data/g1-1",
     ];
     for (file, format, commands) in
-        [("data/cluster.toml", 3, &commands[..4]), ("data/g1-1/owner", 4, &commands)]
+        [("data/cluster.toml", 3, &commands[..4]), ("data/g1-1/owner", 5, &commands)]
     {
         Fixture::of(SECOND, "no-groups").unpack(&sandbox, "data");
         make_newer(&sandbox, file, format);
@@ -58,7 +58,7 @@ fn a_newer_backup_is_refused() {
     let sandbox = Sandbox::new("newer-backup");
     let mut backup = Vec::new();
     // Part 0 is a header.
-    labgob::frame::append(&mut backup, &labgob::encode(&(0, 0, "shardlab backup 4")).unwrap());
+    labgob::frame::append(&mut backup, &labgob::encode(&(0, 0, "shardlab backup 5")).unwrap());
     fs::write(sandbox.root.join("backup"), backup).unwrap();
-    assert_refused(&sandbox, 4, &["cluster restore backup --dir data"]);
+    assert_refused(&sandbox, 5, &["cluster restore backup --dir data"]);
 }

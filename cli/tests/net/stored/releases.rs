@@ -15,7 +15,13 @@ fn each_cluster_serves_its_keys_and_versions_and_continues() {
         let config = sandbox.read("data/cluster.toml");
         sandbox.run_ok(&args("cluster upgrade --dir data"));
         let up = sandbox.start_cluster(&args("cluster up --dir data"), "up");
-        assert_eq!(sandbox.read("data/cluster.toml"), config);
+        // A cluster with a secret gets a token for its plain ports.
+        let settings = |text: &str| {
+            let is_kept =
+                |line: &&str| !["", "[http]", "token_file = \"http-token\""].contains(line);
+            Vec::from_iter(text.lines().filter(is_kept)).join("\n")
+        };
+        assert_eq!(settings(&sandbox.read("data/cluster.toml")), settings(&config));
         let run = |command: &str| sandbox.run_ok(&args(&format!("{command} --dir data")));
         if fixture.file("tsv").ends_with("no-groups.tsv") {
             run("cluster join 1");

@@ -3,7 +3,7 @@
 use super::budget::{GradingBudget, MIN_MEMORY_MIB};
 use super::gradescope::{self, AutograderSettings};
 use super::progress::GradingProgress;
-use super::results::{ResultWriter, write};
+use super::results::{ResultWriter, write_as};
 use super::sheet::GradeSheet;
 use super::{ClassroomIdentity, GradeFormat, Grader, GradingRules, GradingSecret, class};
 use crate::kit::{Kit, require_checkout};
@@ -235,7 +235,7 @@ impl GradescopeArgs {
         let settings = AutograderSettings { timeout: self.timeout, memory_mib: self.memory };
         let zip = gradescope::archive(&self.rules.checkout()?, &rules, &settings)
             .map_err(|why| format!("cannot build the autograder: {why}"))?;
-        write(&self.out, zip)?;
+        write_as(userio::WriteRule::Private, &self.out, &zip)?;
         let [timeout, deadline] =
             [self.timeout, settings.deadline()].map(humantime::format_duration);
         userio::outln!(

@@ -6,7 +6,7 @@ use super::{Grade, GradeFormat, markdown};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::{fs, io};
-use userio::{WriteRule, is_stream, write_file, write_file_as};
+use userio::{WriteRule, is_stream, write_file_as};
 
 /// Classroom 50 shows students this file, and none of the feedback in `result.json`.
 const RELEASE_BODY: &str = "release-body.md";
@@ -91,8 +91,14 @@ impl GradingObserver for ResultWriter<'_> {
 
 /// Writes a file so that a reader finds all of the old content, or all of the new.
 pub fn write(file: &Path, content: impl AsRef<[u8]>) -> Result<(), String> {
+    write_as(WriteRule::Ordinary, file, content.as_ref())
+}
+
+pub fn write_as(rule: WriteRule, file: &Path, content: &[u8]) -> Result<(), String> {
     let directory = file.parent().map_or(Ok(()), fs::create_dir_all);
-    directory.and_then(|()| write_file(file, content)).map_err(|why| unwritable(file, &why))
+    directory
+        .and_then(|()| write_file_as(rule, file, content))
+        .map_err(|why| unwritable(file, &why))
 }
 
 fn unwritable(file: &Path, why: &io::Error) -> String {

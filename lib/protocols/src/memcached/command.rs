@@ -57,8 +57,6 @@ pub enum OtherCommand {
 /// The remaining part of a `flush_all`.
 #[derive(PartialEq, Eq, Debug)]
 pub struct FlushCommand {
-    /// The time to live that the keys get. `Ttl::Millis(0)` deletes them.
-    pub ttl: Ttl,
     /// The last key that is done.
     pub after: Option<Bytes>,
     pub noreply: bool,
@@ -231,14 +229,21 @@ fn touch(key: &[u8], exptime: &[u8], noreply: bool, now: u64) -> ParsedLine {
     on_key(operation(key, OpKind::Touch(time_to_live(exptime, now)?)), ReplyForm::Touched, noreply)
 }
 
+const NO_DELAY: &str = "SERVER_ERROR not executed: flush_all takes no delay here";
+
 fn flush(arguments: &[&[u8]], noreply: bool, now: u64) -> ParsedLine {
     let ttl = match arguments {
         [] | [b"noreply"] => Ttl::Never,
         [delay, ..] => time_to_live(delay, now)?,
     };
-    // Here, 0 means at once.
-    let ttl = if ttl == Ttl::Never { Ttl::Millis(0) } else { ttl };
-    other(OtherCommand::Flush(FlushCommand { ttl, after: None, noreply }))
+    // Here, 0 means at once. A delay would also have to remove the keys that are written meanwhile.
+    match ttl {
+        Ttl::Never | Ttl::Millis(0) => {
+            other(OtherCommand::Flush(FlushCommand { after: None, noreply }))
+        }
+        _ if noreply => other(OtherCommand::Close(Some(NO_DELAY))),
+        _ => Err(NO_DELAY),
+    }
 }
 
 fn claimed_size(word: &[u8]) -> Option<usize> {

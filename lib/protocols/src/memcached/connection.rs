@@ -9,7 +9,7 @@ use crate::bugs::bug;
 use crate::{Backend, BackendError, Connection, Flow, TxnFuture};
 use bytes::{Bytes, BytesMut};
 use futures::future::BoxFuture;
-use kvapi::{OpKind, OpResult, Requirement, Ttl, Txn, TxnOp, TxnReply};
+use kvapi::{OpKind, OpResult, Ttl, TxnOp, TxnReply};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -185,7 +185,9 @@ async fn flush_page(
 ) -> Result<Option<Bytes>, BackendError> {
     let (keys, has_more) = backend.keys(Bytes::new(), flush.after.clone(), FLUSH_PAGE).await?;
     for window in keys.chunks(WINDOW) {
-        let touch = |key| backend.submit(expire_within(key, flush.ttl));
+        let touch = |key: &Bytes| {
+            backend.submit(TxnOp::new(key.clone(), OpKind::Touch(Ttl::Millis(0))).into())
+        };
         let results: Vec<_> = window.iter().map(touch).collect();
         let mut outcome = Ok(());
         for result in results {
@@ -199,18 +201,6 @@ async fn flush_page(
         outcome?;
     }
     Ok(keys.last().filter(|_| has_more).cloned())
-}
-
-/// Gives a key this time to live. It keeps a shorter one.
-fn expire_within(key: &Bytes, ttl: Ttl) -> Txn {
-    let touch = TxnOp::new(key.clone(), OpKind::Touch(ttl));
-    match ttl {
-        Ttl::Millis(millis @ 1..) => {
-            let test = TxnOp::require(key.clone(), Requirement::TtlAbove(millis), 1);
-            Txn { guards: Vec::new(), ops: vec![test, touch] }
-        }
-        _ => touch.into(),
-    }
 }
 
 /// The result of a transaction with one operation and no guard.

@@ -32,6 +32,9 @@ const OUTPUT_BYTES: usize = 64 << 10;
 const REQUEST_TOO_LARGE: &str = "ERR request is too large: the limits are 1 MiB for an argument, \
                                  4 MiB in total, and 32768 arguments";
 
+const WRONG_DATABASE: &str = "ERR not executed: this connection has selected a database that does \
+                              not exist; send `SELECT 0` first";
+
 /// The connection of one Redis client.
 pub struct RedisConnection {
     node: Arc<RedisNode>,
@@ -41,6 +44,8 @@ pub struct RedisConnection {
     is_resp3: bool,
     parser: RequestParser,
     window: VecDeque<SubmittedRequest>,
+    /// Whether a command had an unknown outcome, after which the connection executes nothing.
+    is_abandoned: bool,
 }
 
 /// A request in the window.
@@ -102,6 +107,7 @@ impl RedisConnection {
             is_resp3: false,
             parser: RequestParser::default(),
             window: VecDeque::new(),
+            is_abandoned: false,
         }
     }
 
@@ -111,12 +117,34 @@ impl RedisConnection {
         session.map_or_else(|| backend.permission(None), |it| it.permission) == Permission::Nothing
     }
 
+    /// Whether the connection ends because of an unknown outcome. It still answers the commands
+    /// that have arrived, because a client that misses a reply may send its whole pipeline again.
+    pub fn is_abandoned(&self) -> bool {
+        self.is_abandoned
+    }
+
+    fn abandon(&mut self, input: &mut BytesMut, out: &mut ReplyWriter<'_>) -> Flow {
+        self.is_abandoned = true;
+        self.window.drain(..).for_each(|_| out.error(&BackendError::Unknown.into()));
+        let reason = "an earlier command of this connection has an unknown outcome";
+        while let Some(ParsedRequest::Words(_) | ParsedRequest::TooLarge) =
+            self.parser.parse(input, false)
+        {
+            self.parser.finish();
+            out.error(&BackendError::NotExecuted(reason.into()).into());
+        }
+        Flow::Close
+    }
+
     async fn run(
         &mut self,
         backend: &dyn Backend,
         input: &mut BytesMut,
         out: &mut ReplyWriter<'_>,
     ) -> Flow {
+        if self.is_abandoned {
+            return self.abandon(input, out);
+        }
         let output_limit = out.output.len() + OUTPUT_BYTES;
         let session = self.session.get_or_insert_with(|| RedisSession::new(self.id, backend));
         let mut call = LocalCall { node: &self.node, backend, session, out };
@@ -156,7 +184,7 @@ impl RedisConnection {
         while call.out.output.len() < output_limit {
             let Some(request) = self.window.pop_front() else { return flow };
             if request.reply(&mut call).await == Flow::Close {
-                return Flow::Close;
+                return self.abandon(input, out);
             }
         }
         Flow::Continue
@@ -234,6 +262,9 @@ fn admit(
     if !command.accepts(words.len()) {
         Err(ErrorLine::wrong_arity(name))
     } else if permission >= command.access.needs() {
+        if call.session.wants_other_database && command.access.uses_keys() {
+            return Err(WRONG_DATABASE.into());
+        }
         if matches!(command.handler, CommandHandler::Watch) {
             // `watch` checks the keys, because a failure must reach `EXEC`.
             return Ok(());

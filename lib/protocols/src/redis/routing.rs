@@ -70,7 +70,9 @@ pub fn check_keys<'a>(
         _ if options.redirects && backend.is_down(shard) => {
             Err("CLUSTERDOWN The cluster is down: the group of this key has no majority".into())
         }
-        Some(owner) => Err(format!("MOVED {slot} {}:{}", owner.host, owner.port).into()),
-        None => Ok(()),
+        Some(owner) if !backend.is_moving(shard) => {
+            Err(format!("MOVED {slot} {}:{}", owner.host, owner.port).into())
+        }
+        _ => Ok(()),
     }
 }

@@ -56,9 +56,21 @@ pub fn echo(words: &[&[u8]], call: &mut LocalCall<'_, '_>) -> LocalResult {
     Ok(())
 }
 
+pub fn time(_: &[&[u8]], call: &mut LocalCall<'_, '_>) -> LocalResult {
+    let millis = call.backend.unix_millis();
+    call.out.array(2);
+    call.out.bulk((millis / 1_000).to_string());
+    call.out.bulk((millis % 1_000 * 1_000).to_string());
+    Ok(())
+}
+
 pub fn select(words: &[&[u8]], call: &mut LocalCall<'_, '_>) -> LocalResult {
-    call.session.wants_other_database = words[1] != b"0";
-    match i32::try_from(integer_argument(words[1])?) {
+    let database = integer_argument(words[1])?;
+    // No Redis has a negative one, so such a command leaves the choice as it was.
+    if database >= 0 {
+        call.session.wants_other_database = database > 0;
+    }
+    match i32::try_from(database) {
         Ok(0) => call.out.ok(),
         Ok(_) if call.node.options.redirects => {
             return Err("ERR SELECT is not allowed in cluster mode".into());
@@ -82,7 +94,7 @@ pub fn unwatch(_: &[&[u8]], call: &mut LocalCall<'_, '_>) -> LocalResult {
 
 pub fn auth(words: &[&[u8]], call: &mut LocalCall<'_, '_>) -> LocalResult {
     match words {
-        [_, _] if call.backend.permission(None) == Permission::Write => {
+        [_, _] if !call.backend.has_password() => {
             return Err("ERR AUTH <password> called without any password configured for the \
                         default user. Are you sure your configuration is correct?"
                 .into());

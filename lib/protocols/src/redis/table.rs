@@ -77,6 +77,10 @@ pub enum CommandAccess {
 }
 
 impl CommandAccess {
+    pub fn uses_keys(self) -> bool {
+        matches!(self, Read | Write)
+    }
+
     pub fn needs(self) -> Permission {
         match self {
             Open => Permission::Nothing,
@@ -184,6 +188,7 @@ pub const COMMANDS: &[CommandSpec] = &[
     local("unwatch", 1, session::unwatch),
     local("ping", -1, session::ping),
     local("echo", 2, session::echo),
+    local("time", 1, session::time),
     local("select", 2, session::select),
     row("hello", -1, Open, NoKeys, Local(session::hello)),
     row("auth", -2, Open, NoKeys, Local(session::auth)),

@@ -9,8 +9,6 @@ use super::session::LocalCall;
 use super::table::{CommandHandler, CommandSpec};
 
 const ONLY_STRINGS: &str = "the only data type is the string";
-const WRONG_FLUSH: &str = "ERR `SELECT` has failed, so `FLUSHDB` would delete all keys of \
-                           database 0; if you want that, send `SELECT 0` first";
 
 /// A feature, advice, and its commands. A name that ends with a dot is the prefix of a module.
 const FEATURES: &[(&str, &str, &str)] = &[
@@ -104,7 +102,6 @@ pub fn check_arguments(
         {
             return Err("ERR DB index is out of range: other databases are not supported".into());
         }
-        "flushdb" if call.session.wants_other_database => return Err(WRONG_FLUSH.into()),
         _ => return Ok(()),
     };
     let is_given = |name: &&str| options.iter().any(|word| is_option(word, name));

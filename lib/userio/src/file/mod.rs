@@ -5,14 +5,16 @@
 //! a device cannot be replaced, so it is opened and gets the content when that is complete.
 
 mod place;
+mod private;
 mod temporary;
 
 pub use place::{STANDARD_INPUT, STANDARD_OUTPUT, is_standard_output, is_stream, open_input};
+pub use private::{hide_from_others, make_private};
 pub use temporary::is_draft;
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Seek, Write};
-use std::os::unix::fs::{MetadataExt, fchown};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 use tempfile::NamedTempFile;
 
@@ -25,8 +27,8 @@ const EVERYONE: u32 = 0o666;
 pub enum WriteRule {
     /// Follows links, and keeps the mode and the owner.
     Ordinary,
-    /// Likewise, but a new file is private to its owner.
-    Precious,
+    /// Follows links and keeps the owner, who alone can read the file.
+    Private,
     /// Takes over nothing: it replaces even a link, and has this mode.
     Fresh(u32),
     /// Fails if the name exists.
@@ -47,7 +49,7 @@ pub fn write_file(path: impl AsRef<Path>, content: impl AsRef<[u8]>) -> io::Resu
 /// If the file cannot be written.
 pub fn write_file_as(rule: WriteRule, path: &Path, content: &[u8]) -> io::Result<()> {
     if rule.follows_links() && is_stream(path) {
-        return place::open_stream(path)?.write_all(content);
+        return rule.open_stream(path)?.write_all(content);
     }
     let mut draft = FileDraft::begin(rule, path)?;
     draft.file().write_all(content)?;
@@ -55,8 +57,17 @@ pub fn write_file_as(rule: WriteRule, path: &Path, content: &[u8]) -> io::Result
 }
 
 impl WriteRule {
+    fn open_stream(self, path: &Path) -> io::Result<File> {
+        let stream = place::open_stream(path)?;
+        // For `> FILE`, the shell has created the file with the usual mode.
+        if self == WriteRule::Private && stream.metadata()?.is_file() {
+            _ = stream.set_permissions(fs::Permissions::from_mode(OWNER_ONLY));
+        }
+        Ok(stream)
+    }
+
     fn follows_links(self) -> bool {
-        matches!(self, WriteRule::Ordinary | WriteRule::Precious)
+        matches!(self, WriteRule::Ordinary | WriteRule::Private)
     }
 }
 
@@ -79,7 +90,7 @@ impl FileDraft {
     /// If the file cannot be written.
     pub fn begin(rule: WriteRule, path: &Path) -> io::Result<FileDraft> {
         if rule.follows_links() && is_stream(path) {
-            let destination = DraftDestination::Stream(place::open_stream(path)?);
+            let destination = DraftDestination::Stream(rule.open_stream(path)?);
             return Ok(FileDraft { temporary: temporary::spool()?, rule, destination });
         }
         let target = if rule.follows_links() { place::follow_links(path)? } else { path.into() };
@@ -92,7 +103,7 @@ impl FileDraft {
             WriteRule::Fresh(mode) => mode,
             WriteRule::OnlyNew => EVERYONE,
             WriteRule::Ordinary if old.is_none() => EVERYONE,
-            WriteRule::Ordinary | WriteRule::Precious => OWNER_ONLY,
+            WriteRule::Ordinary | WriteRule::Private => OWNER_ONLY,
         };
         let temporary = temporary::beside(&target, mode)?;
         Ok(FileDraft { temporary, rule, destination: DraftDestination::Name(target) })
@@ -122,7 +133,7 @@ impl FileDraft {
             }
             DraftDestination::Name(target) => {
                 if self.rule.follows_links() {
-                    inherit_access(file, &target);
+                    inherit_access(file, &target, self.rule);
                 }
                 file.sync_all()?;
                 match self.rule {
@@ -137,11 +148,13 @@ impl FileDraft {
 
 /// A service must still read a file that root has changed. Only root can keep the owner, and some
 /// file systems have no modes.
-fn inherit_access(file: &File, target: &Path) {
+fn inherit_access(file: &File, target: &Path, rule: WriteRule) {
     if let Ok(old) = fs::metadata(target) {
         _ = fchown(file, None, Some(old.gid()));
         _ = fchown(file, Some(old.uid()), None);
-        _ = file.set_permissions(old.permissions());
+        if rule != WriteRule::Private {
+            _ = file.set_permissions(old.permissions());
+        }
     }
 }
 
@@ -161,17 +174,20 @@ pub struct RereadableInput {
 }
 
 impl RereadableInput {
-    /// Reads a pipe to its end. Does not touch a regular file.
+    /// Lets `fill` copy a pipe into a private temporary file. Does not touch a regular file.
     ///
     /// # Errors
     /// As for [`open_input`], or if the directory for temporary files is full.
-    pub fn open(path: &Path) -> io::Result<RereadableInput> {
+    pub fn open(
+        path: &Path,
+        fill: impl FnOnce(File, &Path) -> io::Result<()>,
+    ) -> io::Result<RereadableInput> {
         if !is_stream(path) {
             return Ok(RereadableInput { given: path.into(), copy: None });
         }
-        let mut input = open_input(path)?;
-        let mut copy = temporary::spool()?;
-        io::copy(&mut input, copy.as_file_mut()).map_err(temporary::spool_error)?;
+        let input = open_input(path)?;
+        let copy = temporary::spool()?;
+        fill(input, copy.path()).map_err(temporary::spool_error)?;
         Ok(RereadableInput { given: path.into(), copy: Some(copy) })
     }
 

@@ -18,12 +18,12 @@ fn links_are_followed_even_to_a_file_that_does_not_exist_and_the_mode_stays() {
     let [first, second, file, cycle] =
         ["first", "second", "file", "cycle"].map(|it| dir.path().join(it));
     symlink("second", &first).and_then(|()| symlink(&file, &second)).unwrap();
-    write_file_as(WriteRule::Precious, &first, b"old").unwrap();
+    write_file_as(WriteRule::Private, &first, b"old").unwrap();
     assert_eq!(mode(&file), 0o600);
     fs::set_permissions(&file, fs::Permissions::from_mode(0o664)).unwrap();
-    for rule in [WriteRule::Precious, WriteRule::Ordinary] {
+    for (rule, expected) in [(WriteRule::Ordinary, 0o664), (WriteRule::Private, 0o600)] {
         write_file_as(rule, &first, b"new").unwrap();
-        assert_eq!((fs::read(&file).unwrap(), mode(&file)), (b"new".into(), 0o664));
+        assert_eq!((fs::read(&file).unwrap(), mode(&file)), (b"new".into(), expected));
     }
     assert!(first.is_symlink() && second.is_symlink());
     write_file_as(WriteRule::Fresh(0o600), &first, b"key").unwrap();
@@ -82,7 +82,7 @@ fn private_content_is_private_from_the_first_byte() {
     let old = dir.path().join("old");
     write_file_as(WriteRule::Fresh(0o600), &old, b"secret").unwrap();
     for (rule, path) in [
-        (WriteRule::Precious, new.as_path()),
+        (WriteRule::Private, new.as_path()),
         (WriteRule::Fresh(0o600), &new),
         (WriteRule::Ordinary, &old),
         (WriteRule::Ordinary, Path::new("/dev/null")),
@@ -103,7 +103,7 @@ fn a_pipe_behind_a_link_gets_the_content_and_both_stay() {
         let pipe = pipe.clone();
         || fs::read(pipe).unwrap()
     });
-    let mut draft = FileDraft::begin(WriteRule::Precious, &link).unwrap();
+    let mut draft = FileDraft::begin(WriteRule::Private, &link).unwrap();
     draft.file().write_all(b"content").unwrap();
     draft.finish().unwrap();
     assert!(link.is_symlink() && fs::metadata(&pipe).unwrap().file_type().is_fifo());

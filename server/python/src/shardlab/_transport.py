@@ -3,6 +3,7 @@
 import itertools
 import math
 import random
+import re
 import secrets
 import time
 from collections.abc import Callable, Sequence
@@ -21,6 +22,15 @@ _TRANSIENT = _UNDECIDED | {Code.ABORTED, Code.RESOURCE_EXHAUSTED}
 _PATIENCE = 2.0
 # The longest pause, in seconds, after all nodes have failed.
 _MAX_PAUSE = 0.2
+# A shard recognizes a request id for at least 300 s. No retry begins later than this.
+_ID_LIFETIME = 240.0
+# The ids that this client generates begin with their time, in seconds since 1970.
+_OWN_ID = re.compile(r"at-(\d{1,12})-[\w-]{22}")
+
+
+def _may_be_forgotten(request_id: str | None) -> bool:
+    own = _OWN_ID.fullmatch(request_id or "")
+    return own is not None and time.time() - int(own[1]) > _ID_LIFETIME
 
 
 class Transport:
@@ -49,7 +59,7 @@ class Transport:
     def call(self, method: str, **fields: Any) -> Any:
         may_be_repetition = fields.get("request_id") is not None
         if "request_id" in fields and not may_be_repetition:
-            fields["request_id"] = secrets.token_urlsafe(16)
+            fields["request_id"] = f"at-{int(time.time())}-{secrets.token_urlsafe(16)}"
         request = message_type(f"{method}Request")(**fields)
 
         def send(node: Node, attempt: Attempt) -> Any:
@@ -74,6 +84,10 @@ class Transport:
             if self.is_closed:
                 reason = "the client is closed"
             if self.is_closed or remaining <= 0:
+                break
+            if (nth or may_be_repetition) and _may_be_forgotten(request_id):
+                is_undecided |= may_be_repetition
+                reason = "the request id is so old that its shard may have forgotten it"
                 break
             index = (first + nth) % count
             node = self._nodes[index]

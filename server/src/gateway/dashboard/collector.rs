@@ -83,7 +83,10 @@ impl Collector {
         let (rooms, disks) =
             join(ask_for_rooms(&env, running, REPLY_TIMEOUT), client.disk_reports()).await;
         self.rooms = rooms;
-        self.stalls = disks.iter().filter_map(|(_, disk)| Some(disk.stall()? + ".")).collect();
+        self.stalls = disks
+            .iter()
+            .filter_map(|(_, disk)| Some(disk.stall().or(disk.slowness())? + "."))
+            .collect();
         let cluster = client.cluster_id();
         self.update(start, Replies { cluster, nodes, down, loads, config, drains })
     }
@@ -114,7 +117,7 @@ impl Collector {
         for group in &replies {
             let commits = self.commits.entry(group.role).or_default();
             commits.record(now, group.commit());
-            groups.push(group.overview((commits, now), &load, &self.rooms));
+            groups.push(group.overview((commits, now), &load, &self.rooms, self.config.as_ref()));
         }
         let shards = self.shards(&replies, &load);
         // The cluster is healthy without the groups that are safe to switch off.
@@ -216,6 +219,7 @@ impl GroupHealth {
         (commits, now): (&CommitHistory, Instant),
         load: &LoadReport,
         rooms: &NodeRooms,
+        config: Option<&ShardConfig>,
     ) -> GroupOverview {
         let (leader, voters) = (self.leader(), self.voters());
         let due = commits.before(now, LAG_TIME);
@@ -260,6 +264,7 @@ impl GroupHealth {
         GroupOverview {
             role: self.role,
             leader: leader.map(|leader| leader.name.clone()),
+            has_joined: matches!((self.role, config), (NodeRole::Group(group), Some(config)) if config.groups.contains_key(&group)),
             nodes: nodes.collect(),
             commits: commits.per_second(),
             requests: slices

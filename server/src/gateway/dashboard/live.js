@@ -86,7 +86,8 @@ async function switchNode() {
     return url;
   };
   const url = await Promise.any(others.map(probe)).catch(() => null);
-  if (url) location.replace(url);
+  // The token stays behind: a browser keeps it for one origin, and a URL is no place for it.
+  if (url) location.replace(`${url}/#lost${isAdmin ? "&unlocked" : ""}`);
 }
 
 async function problem(response) {
@@ -183,12 +184,17 @@ function isConfirmed(title, consequence, verb) {
 
 function askForToken() {
   setText(find("#token-error"), "");
-  return ask(find("#token-dialog"), async () => {
-    token = find("#token").value;
-    const error = await checkToken();
+  const field = find("#token");
+  const isUnlocked = ask(find("#token-dialog"), async () => {
+    const entered = field.value.trim();
+    // A browser refuses to send other characters in a header.
+    const isPlain = /^[!-~]+$/.test(entered);
+    if (isPlain) token = entered;
+    const error = isPlain ? await checkToken() : "A token has only ASCII characters, and no spaces.";
     setText(find("#token-error"), error);
     return error === "";
   });
+  return isUnlocked.finally(() => (field.value = ""));
 }
 
 /** Finds out whether the token gives access to the controls. Returns an error or nothing. */
@@ -219,16 +225,29 @@ function showTheme() {
   return theme;
 }
 
-/** A link cannot send the token. So with a token, the page of the last minute becomes a file. */
-async function saveTimeline(event) {
+/** A link cannot send the token. So with a token, this page asks for the address of the timeline. */
+async function openTimeline(event) {
   if (!token) return;
   event.preventDefault();
-  const reply = await fetch(event.target.href, { headers: authorization() }).catch(() => null);
-  setText(event.target, reply?.ok ? "Last minute" : "Last minute (failed, try again)");
-  if (!reply?.ok) return;
-  const href = URL.createObjectURL(await reply.blob());
-  Object.assign(document.createElement("a"), { href, download: "last-minute.html" }).click();
-  URL.revokeObjectURL(href);
+  // Browsers open a tab only during the click.
+  const tab = window.open();
+  const options = { method: "HEAD", headers: { ...authorization(), Accept: "text/html" } };
+  const reply = await fetch(event.target.href, options).catch(() => null);
+  if (reply?.ok) return tab.location.replace(reply.url);
+  tab.close();
+  announce("The node could not make the page of the last minute. Try again.");
+}
+
+/** Tells the reader why the page now comes from another node. */
+function explainSwitch() {
+  const options = new URLSearchParams(location.hash.slice(1));
+  if (!options.has("lost")) return;
+  history.replaceState(null, "", location.pathname);
+  addEvent("The previous node stopped replying, so this page has moved to another one");
+  if (options.has("unlocked") && !token) {
+    announce("The controls are locked, because this page has moved to another node.");
+    addEvent("The controls are locked again");
+  }
 }
 
 showTheme();
@@ -242,7 +261,7 @@ document.addEventListener("DOMContentLoaded", () => {
     if (isAdmin) token = null;
     return isAdmin ? checkToken() : askForToken();
   });
-  find("#timeline").addEventListener("click", saveTimeline);
+  find("#timeline").addEventListener("click", openTimeline);
   find("#lanes").addEventListener("keydown", moveFocus);
   find("#all-shards").addEventListener("toggle", () => current && showShardTable());
   const move = find("#move");
@@ -253,6 +272,7 @@ document.addEventListener("DOMContentLoaded", () => {
     const text = "Requests for its keys wait until it has arrived.";
     if (await isConfirmed(question, text, "Move")) await act({ action: "move", shard, group });
   });
+  explainSwitch();
   if (token) checkToken();
   stayConnected();
 });

@@ -43,7 +43,8 @@ pub fn routes(stopping: watch::Receiver<()>) -> Router<Arc<Context>> {
         .route("/v1/events", get(events))
         .route("/v1/control", get(controls::check_token).post(controls::control))
         .route("/v1/timeline", get(last_minute::page))
-        .layer(Extension(last_minute::PageTurn::default()))
+        .route("/dashboard/timeline/{name}", get(last_minute::kept_page))
+        .layer(Extension(last_minute::LatestPage::default()))
         .layer(Extension(Arc::new(Feed::new(stopping))))
 }
 

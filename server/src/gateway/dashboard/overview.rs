@@ -46,6 +46,8 @@ pub struct GroupOverview {
     pub role: NodeRole,
     /// The name of the leader.
     pub leader: Option<String>,
+    /// Whether the latest configuration has this group, so that it can get shards.
+    pub has_joined: bool,
     pub nodes: Vec<NodeOverview>,
     /// Log entries that the group commits per second, whatever clients cause them.
     pub commits: f64,

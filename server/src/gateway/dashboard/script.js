@@ -138,7 +138,7 @@ function createGroup(group) {
 }
 
 function showGroup(card, group) {
-  const commits = group.commits > 0 ? `, ${numbers.format(group.commits)} commits/s` : "";
+  const commits = group.commits >= 0.5 ? `, ${count(Math.round(group.commits), "commit")}/s` : "";
   fill(card, { leader: group.leader ? `led by ${group.leader}${commits}` : "no leader" });
   synchronize(find("tbody", card), group.nodes, (node) => node.name, createNode, showNode);
   if (groupNumber(group.role)) showCharts(card, group);
@@ -296,8 +296,9 @@ function showSelectedShard() {
   const shard = current.shards.find((it) => it.shard === selectedShard);
   setText(find("#shard"), shard ? describe(shard) : "No shard selected");
   const menu = find("#move");
-  menu.hidden = !(isAdmin && shard);
-  const groups = current.groups.map((group) => groupNumber(group.role)).filter(Boolean);
+  const joined = current.groups.filter((group) => group.has_joined);
+  const groups = joined.map((group) => groupNumber(group.role)).filter((it) => it !== shard?.group);
+  menu.hidden = !(isAdmin && shard && groups.length > 0);
   const create = (group) => new Option(group ? groupName(group) : "Move to", group);
   synchronize(menu, ["", ...groups], (group) => group, create, () => {});
 }

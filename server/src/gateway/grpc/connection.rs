@@ -6,7 +6,7 @@
 use super::GrpcServer;
 use super::call::body_of;
 use super::cork::CorkedStream;
-use crate::gateway::http::{ClientLimits, short_reply};
+use crate::gateway::http::{ClientLimits, FromOtherUser, short_reply};
 use crate::gateway::stream::ByteStream;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
@@ -32,11 +32,15 @@ const MAX_METADATA: u32 = 64 << 10;
 const WINDOW: u32 = 1 << 20;
 
 /// Serves calls until the client leaves or stays idle, or until the node stops.
-pub(super) async fn converse(server: Arc<GrpcServer>, stream: Box<dyn ByteStream>) {
+pub(super) async fn converse(
+    server: Arc<GrpcServer>,
+    stream: Box<dyn ByteStream>,
+    mark: Option<FromOtherUser>,
+) {
     // Larger reads bypass this buffer.
     let mut stream = BufReader::with_capacity(PREFACE.len(), stream);
     if let Ok(Ok(true)) = timeout(server.limits.idle, greet(&mut stream)).await
-        && let Err(error) = run_calls(server, stream).await
+        && let Err(error) = run_calls(server, stream, mark).await
     {
         tracing::debug!(target: "shardlab::http", "a connection ended: {error}");
     }
@@ -72,6 +76,7 @@ async fn ping(mut pings: PingPong, limits: ClientLimits, has_called: &AtomicBool
 async fn run_calls(
     server: Arc<GrpcServer>,
     stream: BufReader<Box<dyn ByteStream>>,
+    mark: Option<FromOtherUser>,
 ) -> Result<(), axum::BoxError> {
     let (limits, mut stopping) = (server.limits, server.stopping.clone());
     let mut http = h2::server::Builder::new();
@@ -90,7 +95,10 @@ async fn run_calls(
         let ends = |_| matches!(calls.poll_next_unpin(task), Poll::Ready(Some(_)));
         let mut has_more = (0..REPLIES_PER_WRITE).all(ends);
         while let Poll::Ready(arrival) = connection.poll_accept(task)? {
-            let Some((request, responder)) = arrival else { return Poll::Ready(Ok(())) };
+            let Some((mut request, responder)) = arrival else { return Poll::Ready(Ok(())) };
+            if let Some(mark) = mark {
+                request.extensions_mut().insert(mark);
+            }
             calls.push(server.start(request.map(body_of), responder));
             has_called.store(true, Ordering::Relaxed);
             has_more = true;

@@ -77,7 +77,7 @@ pub(super) async fn serve(
         reflection: reflection(),
         stopping: stopping.clone(),
     });
-    let converse = move |stream| connection::converse(server.clone(), stream).boxed();
+    let converse = move |stream, mark| connection::converse(server.clone(), stream, mark).boxed();
     listener.serve_with(Box::new(converse), node, stopping).await;
 }
 

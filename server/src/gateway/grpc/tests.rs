@@ -1,7 +1,6 @@
 //! The limits of connections and calls, in a node without a cluster.
 
 use super::{MAX_CALLS, MAX_HEALTH_WATCHES};
-use crate::HttpConfig;
 use crate::gateway::Listeners;
 use crate::gateway::http::tests::{Served, serve_on};
 use crate::gateway::http::{Access, ClientLimits};
@@ -18,7 +17,7 @@ const WATCH: &str = "grpc.health.v1.Health/Watch";
 const GET: &str = "shardlab.v1.Kv/Get";
 
 fn with_node(limits: ClientLimits, test: impl AsyncFnOnce(&Served)) {
-    let access = || Access::new(&HttpConfig::default(), "127.0.0.1:1".parse().unwrap()).unwrap();
+    let access = Access::for_owner;
     let listeners = |it| Listeners { http: None, grpc: Some((it, access())), tcp: None };
     let node = serve_on(limits, access(), listeners);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();

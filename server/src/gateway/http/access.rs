@@ -1,10 +1,10 @@
 //! Who may do what.
 //!
-//! | the node listens | a request needs |
+//! | the port | a request needs |
 //! |---|---|
-//! | on a loopback address | a `Host` that names this machine, or the token |
-//! | on another address | the token |
-//! | on any address, with TLS | a certificate of the cluster |
+//! | has TLS | a certificate of the cluster |
+//! | is on a loopback address, in a store without a secret or TLS | the node's own user and a `Host` that names this machine, or the token |
+//! | is any other | the token |
 //!
 //! The control of nodes always needs the token.
 //!
@@ -15,7 +15,6 @@
 
 use super::problem::Problem;
 use super::request::has_effect;
-use crate::cluster::config::{ClusterConfig, HttpConfig};
 use crate::files::ConfigError;
 use crate::node::exposure::PortCredential;
 use axum::extract::Request;
@@ -40,102 +39,86 @@ const OPEN: [&str; 6] = [
 /// The files of the dashboard.
 const OPEN_PREFIX: &str = "/dashboard/";
 
+/// A port for clients, as the configuration describes it.
+#[derive(Clone, Copy)]
+pub(crate) struct ClientPort {
+    pub protocol: &'static str,
+    pub address: SocketAddr,
+    /// Whether a certificate admits a client.
+    pub has_tls: bool,
+    /// Whether the store has a secret or TLS. Then no port may let a client in without credentials.
+    pub is_protected: bool,
+    /// The settings that give the port its credentials.
+    pub remedy: &'static str,
+}
+
+impl ClientPort {
+    pub fn credential(self) -> PortCredential {
+        if self.has_tls {
+            PortCredential::Certificate
+        } else if self.is_protected || !self.address.ip().is_loopback() {
+            PortCredential::Token
+        } else {
+            PortCredential::Owner
+        }
+    }
+
+    /// The error if the port demands a token that no client could send.
+    pub fn lacks_credentials(self) -> ConfigError {
+        let ClientPort { protocol, address, remedy, .. } = self;
+        let problem = if address.ip().is_loopback() {
+            format!("{protocol} on {address} would bypass the store's secret or TLS: {remedy}")
+        } else {
+            format!("other machines could use {protocol} on {address} without a token: {remedy}")
+        };
+        ConfigError { location: "the cluster configuration".into(), problem }
+    }
+}
+
+/// Marks a request on a loopback address that does not come from the node's own user.
+#[derive(Clone, Copy)]
+pub(crate) struct FromOtherUser;
+
 /// Decides whether a node serves a request.
+#[derive(Clone)]
 pub struct Access {
     token: Option<Vec<u8>>,
-    /// Whether all requests need the token.
-    demands_token: bool,
-    /// Whether requests without the token must name this machine.
-    demands_local_name: bool,
+    demands: PortCredential,
 }
 
 impl Access {
     /// Reads the token.
     ///
     /// # Errors
-    /// [`ConfigError`] if the token is unusable, or if other machines could use the node without a
-    /// token or certificate.
-    pub fn new(config: &HttpConfig, listen: SocketAddr) -> Result<Access, ConfigError> {
-        let advice = "set `token_file` or `tls` in `[http]`";
-        Access::for_port(config.token_file.as_deref(), config.tls, listen, "HTTP", advice)
-    }
-
-    /// The same rules for a node of a ring.
-    pub(crate) fn for_ring(
-        token_file: Option<&Path>,
-        has_tls: bool,
-        listen: SocketAddr,
-    ) -> Result<Access, ConfigError> {
-        Access::for_port(
-            token_file,
-            has_tls,
-            listen,
-            "HTTP",
-            "set `token_file`, or `tls` in `[http]`",
-        )
-    }
-
-    /// The same rules for Redis, whose clients send the token as their password. Redis must
-    /// not bypass a token that `http` demands, even on a loopback address.
-    pub(crate) fn for_redis(
-        cluster: &ClusterConfig,
-        listen: SocketAddr,
-        http: &Access,
-    ) -> Result<Access, ConfigError> {
-        let advice = "set `token_file` in `[http]` or `tls` in `[redis]`";
-        let token_file = cluster.http.token_file.as_deref();
-        let mut access = Access::for_port(token_file, cluster.redis.tls, listen, "Redis", advice)?;
-        access.demands_token |= http.demands_token && !cluster.redis.tls;
-        Ok(access)
-    }
-
-    /// The same rules for gRPC, which must not bypass a token that `http` demands either.
-    pub(crate) fn for_grpc(
-        cluster: &ClusterConfig,
-        has_tls: bool,
-        listen: SocketAddr,
-        http: &Access,
-    ) -> Result<Access, ConfigError> {
-        let advice = "set `token_file` in `[http]` or `tls` in `[grpc]`";
-        let token_file = cluster.http.token_file.as_deref();
-        let mut access = Access::for_port(token_file, has_tls, listen, "gRPC", advice)?;
-        access.demands_token |= http.demands_token && !has_tls;
-        Ok(access)
-    }
-
-    fn for_port(
-        token_file: Option<&Path>,
-        has_tls: bool,
-        listen: SocketAddr,
-        protocol: &str,
-        advice: &str,
-    ) -> Result<Access, ConfigError> {
-        let token = token_file.map(read_token).transpose()?;
-        let is_local = listen.ip().is_loopback();
-        let demands_token = !is_local && !has_tls;
-        let demands_local_name = is_local && !has_tls;
-        if demands_token && token.is_none() {
-            return Err(ConfigError {
-                location: "the cluster configuration".into(),
-                problem: format!(
-                    "other machines could use {protocol} on {listen} without a token: {advice}, \
-                     or listen on 127.0.0.1"
-                ),
-            });
+    /// [`ConfigError`] if the token is unusable, or if the port needs one and there is none.
+    pub(crate) fn new(port: ClientPort, token_file: Option<&Path>) -> Result<Access, ConfigError> {
+        match (token_file.map(read_token).transpose()?, port.credential()) {
+            (None, PortCredential::Token) => Err(port.lacks_credentials()),
+            (token, demands) => Ok(Access { token, demands }),
         }
-        Ok(Access { token, demands_token, demands_local_name })
     }
 
-    pub(crate) fn demands_token(&self) -> bool {
-        self.demands_token
+    /// For a port on a loopback address, in a store without a secret, TLS or a token.
+    pub(crate) fn for_owner() -> Access {
+        Access { token: None, demands: PortCredential::Owner }
+    }
+
+    /// The rules for the other users of this machine. `None` if they have no way in.
+    pub(crate) fn for_other_users(&self) -> Option<Access> {
+        match self.demands {
+            PortCredential::Owner => {
+                Some(Access { token: Some(self.token.clone()?), demands: PortCredential::Token })
+            }
+            _ => Some(self.clone()),
+        }
     }
 
     pub(crate) fn credential(&self) -> PortCredential {
-        match (self.demands_token, self.demands_local_name) {
-            (true, _) => PortCredential::Token,
-            (false, true) => PortCredential::Nothing,
-            (false, false) => PortCredential::Certificate,
-        }
+        self.demands
+    }
+
+    pub(crate) fn has_token(&self) -> bool {
+        self.token.is_some()
     }
 
     /// Returns whether a request has the token, which also unlocks the controls of the dashboard.
@@ -148,7 +131,7 @@ impl Access {
     pub(crate) fn admits(&self, password: Option<&[u8]>) -> bool {
         match password {
             Some(password) => self.token.is_none() || self.is_token(password),
-            None => !self.demands_token,
+            None => self.demands != PortCredential::Token,
         }
     }
 
@@ -162,11 +145,16 @@ impl Access {
         let (headers, path) = (request.headers(), request.uri().path());
         let (host, is_admin) = (host(request)?, self.is_admin(headers));
         let is_open = OPEN.contains(&path) || path.starts_with(OPEN_PREFIX);
-        if self.demands_token && !is_admin && !is_open {
+        if self.demands == PortCredential::Token && !is_admin && !is_open {
             let detail = "this node needs a token: send `Authorization: Bearer TOKEN`";
             return Err(Problem::refused(StatusCode::UNAUTHORIZED, detail));
         }
-        if self.demands_local_name && !is_admin && !host.is_none_or(names_this_machine) {
+        let is_for_owner = self.demands == PortCredential::Owner && !is_admin;
+        if is_for_owner && !is_open && request.extensions().get::<FromOtherUser>().is_some() {
+            let detail = "without a token, this node serves only the user who runs it";
+            return Err(Problem::refused(StatusCode::UNAUTHORIZED, detail));
+        }
+        if is_for_owner && !host.is_none_or(names_this_machine) {
             let detail = "without a token, the URL must name localhost or 127.0.0.1";
             return Err(Problem::refused(StatusCode::FORBIDDEN, detail));
         }
@@ -254,8 +242,14 @@ mod tests {
         let new = |listen: &str, token: Option<&str>, tls| {
             std::fs::write(&file, token.unwrap_or_default()).unwrap();
             let token_file = token.map(|_| file.clone());
-            let config = HttpConfig { token_file, tls, ..HttpConfig::default() };
-            Access::new(&config, listen.parse().unwrap()).map_err(|error| error.to_string())
+            let port = ClientPort {
+                protocol: "HTTP",
+                address: listen.parse().unwrap(),
+                has_tls: tls,
+                is_protected: false,
+                remedy: "set `token_file` or `tls`",
+            };
+            Access::new(port, token_file.as_deref()).map_err(|error| error.to_string())
         };
         let token = Some(" 0123456789abcdef\n");
         for (listen, token, tls) in [

@@ -5,7 +5,7 @@
 
 use super::problem::Problem;
 use super::request::single;
-use crate::client::{ENTITY_TAGS, Incarnation};
+use crate::client::{ENTITY_TAGS, Incarnation, entity_tag};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use kvapi::Precondition;
 use std::ops::Range;
@@ -22,7 +22,7 @@ pub struct Validators {
 
 impl Validators {
     pub fn new(incarnation: Incarnation, version: u64, value_revision: u64) -> Validators {
-        Validators { version, tag: incarnation.unique(value_revision).wrapping_add(FIRST_TAG) }
+        Validators { version, tag: entity_tag(incarnation, value_revision) }
     }
 
     /// Without the revision, only the version can serve as the tag.

@@ -1,9 +1,10 @@
 //! Accepts connections and serves HTTP on them. A client that speaks another protocol gets one line
 //! with the reason.
 
+use super::access::FromOtherUser;
 use super::limits::ClientLimits;
-use crate::gateway::stream::{ByteStream, erased};
-use axum::Router;
+use crate::gateway::stream::{ByteStream, erased, is_from_other_user};
+use axum::{Extension, Router};
 use futures::FutureExt;
 use futures::future::{BoxFuture, Either, select};
 use hyper::server::conn::http1;
@@ -30,8 +31,9 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// The first byte of a TLS client: a handshake record.
 const TLS_HANDSHAKE: u8 = 0x16;
 
-/// Serves one connection, after its TLS handshake.
-type Converse = Box<dyn Fn(Box<dyn ByteStream>) -> BoxFuture<'static, ()> + Send + Sync>;
+/// Serves one connection, after its TLS handshake. Its requests must carry the mark, if it has one.
+type Converse =
+    Box<dyn Fn(Box<dyn ByteStream>, Option<FromOtherUser>) -> BoxFuture<'static, ()> + Send + Sync>;
 
 /// Listens for HTTP.
 pub struct Listener {
@@ -68,7 +70,11 @@ impl Listener {
         stopping: watch::Receiver<()>,
     ) {
         let (idle, stopped) = (self.limits.idle, stopping.clone());
-        let http1 = move |stream| converse(stream, router.clone(), idle, stopped.clone()).boxed();
+        let marked = router.clone().layer(Extension(FromOtherUser));
+        let http1 = move |stream, mark: Option<FromOtherUser>| {
+            let router = if mark.is_some() { &marked } else { &router };
+            converse(stream, router.clone(), idle, stopped.clone()).boxed()
+        };
         self.serve_with(Box::new(http1), node, stopping).await;
     }
 
@@ -136,6 +142,7 @@ impl HttpServer {
 
     /// Serves a connection if the client speaks the expected protocol.
     async fn welcome(&self, mut stream: TcpStream, peer: SocketAddr) {
+        let mark = is_from_other_user(&stream).then_some(FromOtherUser);
         let mut first = [0];
         let waited = timeout(self.limits.idle, stream.peek(&mut first)).await;
         // Load balancers connect and send nothing.
@@ -145,11 +152,11 @@ impl HttpServer {
         // A method begins with a letter, and empty lines may precede it.
         let is_http = matches!(first[0], b'A'..=b'Z' | b'\r' | b'\n');
         let reason = match (&self.tls, first[0]) {
-            (None, _) if is_http => return (self.converse)(erased(stream)).await,
+            (None, _) if is_http => return (self.converse)(erased(stream), mark).await,
             (None, TLS_HANDSHAKE) => "speaks TLS, but this port serves plain HTTP: use http://",
             (Some(tls), TLS_HANDSHAKE) => {
                 match timeout(self.limits.idle, tls.accept(stream)).await {
-                    Ok(Ok(stream)) => (self.converse)(erased(stream)).await,
+                    Ok(Ok(stream)) => (self.converse)(erased(stream), mark).await,
                     Ok(Err(error)) => self.log(format_args!("{peer} {error}")),
                     Err(_) => {}
                 }

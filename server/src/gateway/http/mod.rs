@@ -28,6 +28,7 @@ mod turns;
 mod watch;
 
 pub use access::Access;
+pub(crate) use access::{ClientPort, FromOtherUser};
 pub use limits::ClientLimits;
 pub use listener::Listener;
 pub use turns::WriteTurns;

@@ -10,6 +10,7 @@ use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
+use shardlab::operations::ClusterAccess;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -18,6 +19,9 @@ use std::time::Duration;
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for the read that shows whether this node is ready.
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
+/// A node that lacks committed entries is not ready if none of them arrives in this time.
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(2);
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(20);
 
 fn json(value: &impl Serialize) -> Response {
     ([(header::CONTENT_TYPE, "application/json")], json_line(value)).into_response()
@@ -58,8 +62,9 @@ pub async fn health() -> &'static str {
     "ok\n"
 }
 
-/// `GET /readyz`: this node reaches the leader of its group, which answers a linearizable read.
-/// Other groups do not count: if one group fails, all nodes still serve the keys of the others.
+/// `GET /readyz`: this node reaches the leader of its group, which answers a linearizable read,
+/// and receives the entries that it lacks. Other groups do not count: if one group fails, all nodes
+/// still serve the keys of the others.
 pub async fn readiness(State(context): State<Arc<Context>>) -> Result<&'static str, Problem> {
     check_ready(&context).await.map(|()| "ok\n")
 }
@@ -71,6 +76,24 @@ pub async fn check_ready(context: &Context) -> Result<(), Problem> {
     // Without the controller, a node that has served no request yet can serve none.
     if role != NodeRole::Controller && !client.knows_owners() {
         client.check_readable(NodeRole::Controller, READ_TIMEOUT).await.map_err(not_ready)?;
+    }
+    check_progress(context).await.map_err(not_ready)
+}
+
+/// A network that loses large packets lets reads and heartbeats pass, but no large entries.
+async fn check_progress(Context { client, own, .. }: &Context) -> Result<(), String> {
+    let group = client.group_health(own.role, STATUS_TIMEOUT).await;
+    let mut statuses = group.nodes.iter().flat_map(|(_, status)| status);
+    let Some(first) = statuses.find(|status| status.id == own.id) else { return Ok(()) };
+    let (env, had) = (ClusterAccess::env(client), first.log.last);
+    let deadline = env.now() + PROGRESS_TIMEOUT;
+    let (mut last, commit) = (had, group.commit());
+    while last == had && last < commit {
+        if env.now() >= deadline {
+            return Err(format!("{} lacks {} entries, and receives none", own.name, commit - last));
+        }
+        env.sleep(PROGRESS_INTERVAL).await;
+        last = client.status(own.id, STATUS_TIMEOUT).await.map_or(last, |status| status.log.last);
     }
     Ok(())
 }

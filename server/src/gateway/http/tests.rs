@@ -1,9 +1,9 @@
 //! Raw requests to a running listener: what hostile, mistaken and slow clients send, and what they
 //! get. The cluster of the node is unreachable, so a request that passes all checks fails with 503.
 
-use super::{Access, ClientLimits, Listener, WriteTurns, paths, watch};
+use super::{Access, ClientLimits, ClientPort, Listener, WriteTurns, paths, watch};
 use crate::client::{Client, ClientOptions};
-use crate::cluster::config::{ClusterConfig, HttpConfig};
+use crate::cluster::config::ClusterConfig;
 use crate::cluster::load::LoadRecorder;
 use crate::cluster::registry::NodeInfo;
 use crate::gateway::{Context, Gateway, Listeners};
@@ -29,7 +29,7 @@ pub struct Served {
 }
 
 fn serve(limits: ClientLimits) -> Served {
-    serve_with(limits, Access::new(&HttpConfig::default(), "127.0.0.1:1".parse().unwrap()).unwrap())
+    serve_with(limits, Access::for_owner())
 }
 
 fn serve_with(limits: ClientLimits, access: Access) -> Served {
@@ -166,8 +166,10 @@ fn beyond_loopback_only_a_few_paths_are_served_without_the_token() {
     let temporary = tempfile::tempdir().unwrap();
     let file = temporary.path().join("open-paths");
     std::fs::write(&file, "0123456789abcdef").unwrap();
-    let config = HttpConfig { token_file: Some(file.clone()), ..HttpConfig::default() };
-    let access = Access::new(&config, "0.0.0.0:1".parse().unwrap()).unwrap();
+    let address = "0.0.0.0:1".parse().unwrap();
+    let port =
+        ClientPort { protocol: "HTTP", address, has_tls: false, is_protected: false, remedy: "" };
+    let access = Access::new(port, Some(&file)).unwrap();
     let served = serve_with(ClientLimits::default(), access);
     let open = ["/", "/dashboard/live.js", "/healthz", "/readyz", "/openapi.json"];
     let all = paths().map(|(path, _)| path).into_iter().chain([

@@ -1,6 +1,7 @@
 //! The store of the cluster, as the protocols see it from this node.
 
-use super::lane::{Lane, describe};
+use super::clock::GroupClock;
+use super::lane::{Lane, REPLY_TIMEOUT, describe};
 use super::observer::RequestObserver;
 use super::topology::Topology;
 use crate::client::ClientError;
@@ -24,14 +25,15 @@ pub struct NodeStore {
     /// One for each shard.
     lanes: Vec<Lane>,
     pub topology: Arc<Topology>,
+    clock: Arc<GroupClock>,
 }
 
 impl NodeStore {
-    /// Starts the lanes and the updates of the topology in `tasks`.
+    /// Starts the lanes and the updates of the topology and the clock in `tasks`.
     pub fn start(context: Arc<Context>, shards: u32, tasks: &mut JoinSet<()>) -> NodeStore {
         let memory = Arc::default();
         let start_lane = |shard| {
-            let (lane, backlog) = Lane::new(&memory, context.client.timeout());
+            let (lane, backlog) = Lane::new(&memory, REPLY_TIMEOUT);
             let (metrics, load) = (context.metrics.clone(), context.load.clone());
             let (observer, context) = (RequestObserver::new(metrics, load, shard), context.clone());
             tasks.spawn(async move { backlog.run(&context.client, observer).await });
@@ -40,7 +42,9 @@ impl NodeStore {
         let lanes = (0..shards).map(start_lane).collect();
         let topology = Arc::new(Topology::new(context.own.clone(), shards));
         tasks.spawn(topology.clone().update_on_demand(context.clone()));
-        NodeStore { context, lanes, topology }
+        let clock = Arc::new(GroupClock::new(context.clone()));
+        tasks.spawn(clock.clone().follow());
+        NodeStore { context, lanes, topology, clock }
     }
 }
 
@@ -119,7 +123,7 @@ impl Backend for NodeBackend {
     }
 
     fn unix_millis(&self) -> u64 {
-        unix_millis()
+        self.store.clock.unix_millis()
     }
 
     fn permission(&self, password: Option<&[u8]>) -> Permission {
@@ -127,6 +131,10 @@ impl Backend for NodeBackend {
             true => Permission::Write,
             false => Permission::Nothing,
         }
+    }
+
+    fn has_password(&self) -> bool {
+        self.access.as_ref().is_some_and(Access::has_token)
     }
 
     fn owners(&self) -> Vec<Option<ShardOwner>> {
@@ -139,6 +147,10 @@ impl Backend for NodeBackend {
 
     fn is_down(&self, shard: u32) -> bool {
         self.topology().is_down(shard)
+    }
+
+    fn is_moving(&self, shard: u32) -> bool {
+        self.topology().is_moving(shard)
     }
 
     fn redirection(&self, shard: u32) -> Option<Endpoint> {

@@ -12,6 +12,7 @@
 
 use super::services::PortService;
 use bytes::BytesMut;
+use futures::FutureExt;
 use futures::future::{Either, select};
 use protocols::Flow;
 use std::collections::VecDeque;
@@ -22,6 +23,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
+use tokio::task::unconstrained;
 use tokio::time::{Instant, timeout, timeout_at};
 
 /// The usual size of a read, in bytes.
@@ -89,6 +91,12 @@ impl<'a, T: AsyncRead + AsyncWrite + Unpin> Conversation<'a, T> {
             flow = service.serve(&mut state, &mut input, &mut output).await;
             if had_large_input && input.len() <= CHUNK {
                 input = BytesMut::from(&input[..]);
+            }
+            if flow == Flow::Close
+                && service.answers_rest(&state)
+                && let Some(Ok(1..)) = unconstrained(self.receive(&mut input)).now_or_never()
+            {
+                flow = Flow::Continue;
             }
             self.send_or_discard(&output).await?;
             output.clear();

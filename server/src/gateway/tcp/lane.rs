@@ -5,7 +5,7 @@
 //! keep their order, and a node needs only one session in each shard.
 //!
 //! The clerk repeats a batch under the same serial number. If the clerk gives up, the transactions
-//! fail: the lane never sends them again.
+//! fail: the lane never sends them again. Clients get their errors earlier: see [`REPLY_TIMEOUT`].
 
 use super::observer::RequestObserver;
 use crate::client::disks::explain_refusal;
@@ -14,11 +14,19 @@ use futures::FutureExt;
 use kvapi::{MAX_BATCH_BYTES, MAX_BATCH_OPS, Txn, TxnReply};
 use protocols::{BackendError, TxnFuture};
 use std::collections::VecDeque;
+use std::ops::Range;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use tokio::time::timeout;
 
+/// Every transaction has a result after this time. redis-py sends a command again if it has no
+/// reply after 5 s, and the command would then be executed twice.
+pub const REPLY_TIMEOUT: Duration = Duration::from_secs(4);
+/// How often a lane with a slow batch looks for transactions that have reached the timeout.
+const TIMEOUT_INTERVAL: Duration = Duration::from_millis(250);
 /// The most memory for the transactions in all lanes of a node, in bytes.
 const MAX_QUEUED_IN_NODE: usize = 256 << 20;
 /// Less than that, so that an unavailable shard leaves room for the others.
@@ -74,7 +82,8 @@ pub struct Submission {
 
 struct QueuedTxn {
     submission: Submission,
-    reply: oneshot::Sender<(TxnResult, Option<OwnedSemaphorePermit>)>,
+    /// `None` if the transaction has timed out in the batch that is still in flight.
+    reply: Option<oneshot::Sender<(TxnResult, Option<OwnedSemaphorePermit>)>>,
 }
 
 /// Counts the memory of queued transactions.
@@ -112,7 +121,7 @@ pub struct Lane {
 }
 
 impl Lane {
-    /// A transaction waits at most `timeout` for a batch.
+    /// A transaction waits at most `timeout` for its result.
     pub fn new(memory: &Arc<LaneMemory>, timeout: Duration) -> (Lane, LaneBacklog) {
         let (sender, arrivals) = mpsc::unbounded_channel();
         let in_node = memory.clone();
@@ -145,7 +154,7 @@ impl Lane {
         let (is_read_only, (reply, result)) = (txn.is_read_only(), oneshot::channel());
         let submission = Submission { txn, interface, command, since: Instant::now() };
         let stopped = || String::from("the node is stopping");
-        self.arrivals.send(QueuedTxn { submission, reply }).map_err(|_| stopped())?;
+        self.arrivals.send(QueuedTxn { submission, reply: Some(reply) }).map_err(|_| stopped())?;
         Ok(Box::pin(result.map(move |result| match result {
             Ok((result, _permit)) => result,
             Err(_) if is_read_only => Err(BackendError::NotExecuted(stopped())),
@@ -191,10 +200,11 @@ impl LaneBacklog {
                 batch.iter_mut().for_each(|txn| incarnation.resolve_uniques(txn));
                 let (group, mut replies) = client.transact_with(&mut clerk, batch).await?;
                 replies.iter_mut().for_each(|reply| incarnation.issue_uniques(reply));
-                observer.group = Some(group);
-                Ok(replies)
+                Ok((group, replies))
             };
-            let result = executing.await;
+            let result = self.supervise(pin!(executing), sent, &observer).await;
+            observer.group = result.as_ref().map(|(group, _)| *group).ok().or(observer.group);
+            let result = result.map(|(_, replies)| replies);
             if matches!(&result, Err(ClientError::TooLarge(it)) if it.is_lack_of_room()) {
                 let op = self.waiting.iter().find_map(|queued| queued.submission.txn.ops.first());
                 let key = op.map(|op| op.key.clone()).unwrap_or_default();
@@ -204,16 +214,47 @@ impl LaneBacklog {
         }
     }
 
-    /// Fails the transactions that have waited too long. Then returns copies of as many
-    /// transactions as fit into a batch: the group may execute only some of them.
-    fn next_batch(&mut self, now: Instant, observer: &RequestObserver) -> Vec<Txn> {
+    /// Waits for a batch of `sent` transactions, and meanwhile answers those that time out.
+    async fn supervise<T>(
+        &mut self,
+        mut batch: Pin<&mut impl Future<Output = T>>,
+        sent: usize,
+        observer: &RequestObserver,
+    ) -> T {
+        loop {
+            match timeout(TIMEOUT_INTERVAL, &mut batch).await {
+                Ok(result) => return result,
+                Err(_) => self.time_out(sent, Instant::now(), observer),
+            }
+        }
+    }
+
+    /// Answers the transactions that have waited too long. The first `sent` ones stay in the queue
+    /// until their batch ends.
+    fn time_out(&mut self, sent: usize, now: Instant, observer: &RequestObserver) {
         while let Ok(arrived) = self.arrivals.try_recv() {
             self.waiting.push_back(arrived);
         }
-        let is_late = |queued: &&QueuedTxn| now - queued.submission.since > self.timeout;
-        let late = self.waiting.iter().take_while(is_late).count();
+        let timeout = self.timeout;
+        let is_late = |queued: &QueuedTxn| now - queued.submission.since > timeout;
+        for queued in self.waiting.iter_mut().take(sent).filter(|it| is_late(it)) {
+            let Some(reply) = queued.reply.take() else { continue };
+            let result = Err(match queued.submission.txn.is_read_only() {
+                true => BackendError::NotExecuted(describe(&ClientError::ReadTimeout)),
+                false => BackendError::Unknown,
+            });
+            observer.record_outcome(&queued.submission, &result, now);
+            _ = reply.send((result, None));
+        }
+        let late = self.waiting.iter().skip(sent).take_while(|it| is_late(it)).count();
         let reason = "earlier requests for the shard took too long; retry later";
-        self.answer(late, observer, |_| Err(BackendError::NotExecuted(reason.into())));
+        self.answer(sent..sent + late, observer, |_| Err(BackendError::NotExecuted(reason.into())));
+    }
+
+    /// Fails the transactions that have waited too long. Then returns copies of as many
+    /// transactions as fit into a batch: the group may execute only some of them.
+    fn next_batch(&mut self, now: Instant, observer: &RequestObserver) -> Vec<Txn> {
+        self.time_out(0, now, observer);
         let (mut ops, mut bytes) = (0, 0);
         let all = self.waiting.iter().map(|queued| &queued.submission.txn);
         let fitting = all.clone().take_while(|txn| {
@@ -234,12 +275,12 @@ impl LaneBacklog {
         match result {
             Ok(replies) => {
                 let (executed, mut replies) = (replies.len().min(sent), replies.into_iter());
-                self.answer(executed, observer, |_| replies.next().ok_or(BackendError::Unknown));
+                self.answer(0..executed, observer, |_| replies.next().ok_or(BackendError::Unknown));
             }
             Err(ClientError::TooLarge(it)) if it.is_lack_of_room() => {
                 self.refuse_data(sent, observer)
             }
-            Err(error) => self.answer(sent, observer, |txn| {
+            Err(error) => self.answer(0..sent, observer, |txn| {
                 Err(match (error.may_have_executed(), txn.is_read_only()) {
                     (true, false) => BackendError::Unknown,
                     (true, true) => BackendError::NotExecuted(describe(&ClientError::ReadTimeout)),
@@ -258,26 +299,28 @@ impl LaneBacklog {
         let refused = batch.partition_point(adds);
         self.next_batch_len = if refused < sent { sent - refused } else { usize::MAX };
         let error = self.out_of_space.clone();
-        self.answer(refused, observer, |_| Err(error.clone()));
+        self.answer(0..refused, observer, |_| Err(error.clone()));
     }
 
-    /// Removes the first `count` transactions, and gives each one its result.
+    /// Removes the transactions at these positions, and gives each one its result.
     fn answer(
         &mut self,
-        count: usize,
+        positions: Range<usize>,
         observer: &RequestObserver,
         mut result_of: impl FnMut(&Txn) -> TxnResult,
     ) {
-        if count == 0 {
+        if positions.is_empty() {
             return;
         }
         let now = Instant::now();
-        let answered = self.waiting.iter().take(count).map(|queued| &queued.submission);
+        let answered = self.waiting.range(positions.clone()).map(|queued| &queued.submission);
         // Before the replies, after which clients send their next requests.
         self.bytes.release(answered.clone().map(|it| QueuedBytes::of(&it.txn)).sum());
         observer.record_load(answered, now);
-        for QueuedTxn { submission, reply } in self.waiting.drain(..count) {
-            let result = self.bytes.in_node.hold(&submission.txn, result_of(&submission.txn));
+        for QueuedTxn { submission, reply } in self.waiting.drain(positions) {
+            let result = result_of(&submission.txn);
+            let Some(reply) = reply else { continue };
+            let result = self.bytes.in_node.hold(&submission.txn, result);
             observer.record_outcome(&submission, &result.0, now);
             // The connection may have ended.
             let _ = reply.send(result);

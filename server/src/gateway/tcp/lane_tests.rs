@@ -133,3 +133,18 @@ fn large_results_fail_while_clients_leave_too_many_unread() {
     assert!(matches!(unread.pop().unwrap().now_or_never(), Some(Ok(_))));
     assert!(matches!(execute(get()).now_or_never(), Some(Ok(_))));
 }
+
+#[test]
+fn transactions_time_out_while_their_batch_is_still_in_flight() {
+    let mut lane = TestLane::new(&Arc::default());
+    let in_flight = lane.submit(&incr(1)).unwrap();
+    assert_eq!(lane.batch().len(), 1);
+    let queued = lane.submit(&incr(2)).unwrap();
+    lane.backlog.time_out(1, Instant::now() + 2 * TIMEOUT, &lane.observer);
+    assert_eq!(in_flight.now_or_never(), Some(Err(BackendError::Unknown)));
+    assert!(matches!(queued.now_or_never(), Some(Err(BackendError::NotExecuted(_)))));
+    let mut later = lane.submit(&incr(3)).unwrap();
+    lane.finish(1, Ok(vec![COMMITTED]));
+    assert_eq!((&mut later).now_or_never(), None, "the late reply belongs to the first one");
+    assert_eq!(lane.batch(), [incr(3)]);
+}

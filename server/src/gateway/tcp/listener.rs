@@ -4,14 +4,16 @@ use super::conversation::{Conversation, READ_AHEAD_CHUNKS};
 use super::services::PortService;
 use crate::gateway::Context;
 use crate::gateway::http::ClientLimits;
-use crate::gateway::stream::erased;
+use crate::gateway::stream::{erased, is_from_other_user};
 use futures::future::{Either, select};
+use labrpc::net::tls::linger;
 use labrpc::net::{RateLimiter, StartError, Tls, bind, configure_socket};
 use std::io::Write;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
@@ -67,14 +69,15 @@ impl Port {
     }
 
     /// Serves until the sender of `stopping` is dropped. Then waits for commands in progress.
+    /// Other users of this machine get the second service, or are refused if there is none.
     pub(super) async fn serve<S: PortService>(
         self,
-        service: S,
+        (service, for_other_users): (S, Option<S>),
         budget: Arc<PortBudget>,
         mut stopping: watch::Receiver<()>,
     ) {
         let Port { socket, tls } = self;
-        let server = Arc::new(PortServer { service, tls, budget: budget.clone() });
+        let server = Arc::new(PortServer { service, for_other_users, tls, budget: budget.clone() });
         let mut connections = JoinSet::new();
         loop {
             let accepted = match select(pin!(stopping.changed()), pin!(socket.accept())).await {
@@ -91,6 +94,7 @@ impl Port {
                     continue;
                 }
             };
+            let is_other_user = is_from_other_user(&stream);
             let Ok(seat) = budget.seats.clone().try_acquire_owned() else {
                 let limit = budget.limits.connections;
                 let reason = format!("the limit of {limit} connections is reached");
@@ -103,7 +107,7 @@ impl Port {
             };
             let (server, stopping) = (server.clone(), stopping.clone());
             connections.spawn(async move {
-                if let Err(error) = server.welcome(stream, peer, stopping).await {
+                if let Err(error) = server.welcome(stream, (peer, is_other_user), stopping).await {
                     tracing::debug!(target: "shardlab::protocols", "a connection ended: {error}");
                 }
                 drop(seat);
@@ -117,6 +121,7 @@ impl Port {
 /// What the connections of one port share.
 struct PortServer<S> {
     service: S,
+    for_other_users: Option<S>,
     tls: Option<Tls>,
     budget: Arc<PortBudget>,
 }
@@ -124,11 +129,24 @@ struct PortServer<S> {
 impl<S: PortService> PortServer<S> {
     async fn welcome(
         &self,
-        stream: TcpStream,
-        peer: SocketAddr,
+        mut stream: TcpStream,
+        (peer, is_other_user): (SocketAddr, bool),
         stopping: watch::Receiver<()>,
     ) -> std::io::Result<()> {
         let PortBudget { limits, read_ahead, .. } = &*self.budget;
+        let service =
+            if is_other_user { self.for_other_users.as_ref() } else { Some(&self.service) };
+        let Some(service) = service else {
+            self.budget.log(format_args!(
+                "{peer} was rejected: it belongs to another user, or has disconnected before the \
+                 node could ask for its user"
+            ));
+            let reply =
+                format!("{} this port serves only the user who runs the node\r\n", S::ERROR);
+            stream.write_all(reply.as_bytes()).await?;
+            linger(stream).await;
+            return Ok(());
+        };
         configure_socket(&stream, limits.unread)?;
         let stream = match &self.tls {
             None => erased(stream),
@@ -141,6 +159,6 @@ impl<S: PortService> PortServer<S> {
                 }
             },
         };
-        Conversation::new(stream, read_ahead, limits.unread).run(&self.service, stopping).await
+        Conversation::new(stream, read_ahead, limits.unread).run(service, stopping).await
     }
 }

@@ -9,6 +9,7 @@
 //! * `topology`: the owners of the shards, and the live nodes.
 
 mod backend;
+mod clock;
 mod conversation;
 mod lane;
 mod listener;
@@ -18,6 +19,7 @@ mod topology;
 
 use super::Context;
 use super::http::{Access, ClientLimits};
+use crate::node::exposure::PortCredential;
 use backend::{NodeBackend, NodeStore};
 pub(crate) use listener::Port;
 use listener::PortBudget;
@@ -31,8 +33,8 @@ use tokio::task::JoinSet;
 /// The bound ports of a node, and their settings.
 pub(crate) struct Ports {
     pub redis: Option<(Port, Access)>,
-    pub memcached: Option<Port>,
-    pub discovery: Option<Port>,
+    pub memcached: Option<(Port, PortCredential)>,
+    pub discovery: Option<(Port, PortCredential)>,
     pub redirects: bool,
     pub shards: u32,
     /// The three ports share one limit of connections.
@@ -49,21 +51,29 @@ impl Ports {
         let budget = Arc::new(PortBudget::new(context, limits));
         let mut listeners = JoinSet::new();
         if let Some((port, access)) = redis {
-            let backend = NodeBackend::new(store.clone(), "redis", Some(access));
             let node = Arc::new(RedisNode::new(RedisOptions { redirects }));
-            let service = RedisService { backend, node, redirects };
-            listeners.spawn(port.serve(service, budget.clone(), stopping.clone()));
+            let service = |access| {
+                let backend = NodeBackend::new(store.clone(), "redis", Some(access));
+                RedisService { backend, node: node.clone(), redirects }
+            };
+            let services = (service(access.clone()), access.for_other_users().map(service));
+            listeners.spawn(port.serve(services, budget.clone(), stopping.clone()));
         }
-        if let Some(port) = memcached {
-            let backend = NodeBackend::new(store.clone(), "memcached", None);
+        if let Some((port, demands)) = memcached {
             let (pid, started_unix_millis) = (std::process::id(), backend::unix_millis());
             let node = Arc::new(MemcachedNode::new(MemcachedOptions { pid, started_unix_millis }));
-            let service = MemcachedService { backend, node };
-            listeners.spawn(port.serve(service, budget.clone(), stopping.clone()));
+            let service = || {
+                let backend = NodeBackend::new(store.clone(), "memcached", None);
+                MemcachedService { backend, node: node.clone() }
+            };
+            let services = (service(), (demands != PortCredential::Owner).then(service));
+            listeners.spawn(port.serve(services, budget.clone(), stopping.clone()));
         }
-        if let Some(port) = discovery {
-            let service = DiscoveryService { store, discovery: Discovery::default() };
-            listeners.spawn(port.serve(service, budget, stopping));
+        if let Some((port, demands)) = discovery {
+            let service =
+                || DiscoveryService { store: store.clone(), discovery: Discovery::default() };
+            let services = (service(), (demands != PortCredential::Owner).then(service));
+            listeners.spawn(port.serve(services, budget, stopping));
         }
         while listeners.join_next().await.is_some() {}
     }

@@ -21,6 +21,11 @@ pub trait PortService: Send + Sync + 'static {
         false
     }
 
+    /// True if a connection that must end still answers the input that has already arrived.
+    fn answers_rest(&self, _state: &Self::State) -> bool {
+        false
+    }
+
     /// See [`Connection::serve`].
     fn serve(
         &self,
@@ -46,6 +51,10 @@ impl PortService for RedisService {
 
     fn is_anonymous(&self, connection: &RedisConnection) -> bool {
         connection.is_anonymous(&self.backend)
+    }
+
+    fn answers_rest(&self, connection: &RedisConnection) -> bool {
+        connection.is_abandoned()
     }
 
     async fn serve(

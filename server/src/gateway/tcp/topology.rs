@@ -28,6 +28,8 @@ const MAX_AGE: Duration = Duration::from_millis(1_250);
 const FIRST_TIMEOUT: Duration = Duration::from_millis(250);
 /// The second chance for the nodes that have missed [`FIRST_TIMEOUT`], but may not be down.
 const SECOND_TIMEOUT: Duration = Duration::from_secs(1);
+/// After this time, no node uses a view that is older than what this node has just learned.
+const SETTLING_TIME: Duration = MAX_AGE.saturating_add(SECOND_TIMEOUT);
 /// The most configurations that are searched for stuck shards.
 const MAX_HISTORY: usize = 16;
 
@@ -174,6 +176,8 @@ impl TopologyFacts {
 struct TopologyView {
     updated: Option<Instant>,
     owners: BTreeMap<ShardId, (ConfigNum, GroupId)>,
+    /// When this node learned of the latest move of each shard.
+    moved_at: BTreeMap<ShardId, Instant>,
     /// The groups that serve Redis clients.
     groups: BTreeMap<GroupId, ShardOwner>,
     health: ClusterHealth,
@@ -182,6 +186,21 @@ struct TopologyView {
 }
 
 impl TopologyView {
+    fn replace(&mut self, mut next: TopologyView) {
+        next.moved_at = std::mem::take(&mut self.moved_at);
+        for (shard, (config, owner)) in &next.owners {
+            // A shard that has left and returned between two updates has moved too.
+            let has_moved = match self.owners.get(shard) {
+                Some((known, before)) => before != owner || config.0 > known.0 + 1,
+                None => config.0 > 1,
+            };
+            if has_moved {
+                next.moved_at.insert(*shard, Instant::now());
+            }
+        }
+        *self = next;
+    }
+
     fn age(&self) -> Duration {
         self.updated.map_or(Duration::MAX, |updated| updated.elapsed())
     }
@@ -215,12 +234,12 @@ impl Topology {
             let late = facts.refresh(client, FIRST_TIMEOUT).await;
             // A view without owners would make a client fail, so the first one is worth a wait.
             if late.is_empty() || facts.config.is_some() {
-                self.view.send_replace(facts.view(client.nodes(), self.own.id));
+                self.view.send_modify(|it| it.replace(facts.view(client.nodes(), self.own.id)));
             }
             if !late.is_empty() {
                 let late = facts.refresh(client, SECOND_TIMEOUT).await;
                 late.into_iter().for_each(|node| facts.mark_silent(node));
-                self.view.send_replace(facts.view(client.nodes(), self.own.id));
+                self.view.send_modify(|it| it.replace(facts.view(client.nodes(), self.own.id)));
             }
         }
     }
@@ -251,6 +270,13 @@ impl Topology {
         let owner = view.owner(shard)?;
         let is_own = self.own.role == NodeRole::Group(GroupId(owner.group));
         if is_own { None } else { owner.nodes.first().cloned() }
+    }
+
+    /// See [`protocols::Backend::is_moving`]. No redirection leads to the controller.
+    pub fn is_moving(&self, shard: u32) -> bool {
+        let moved_at = self.view.borrow().moved_at.get(&ShardId(shard)).copied();
+        self.own.role != NodeRole::Controller
+            && moved_at.is_some_and(|at| at.elapsed() < SETTLING_TIME)
     }
 
     pub fn health(&self) -> ClusterHealth {

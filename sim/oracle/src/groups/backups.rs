@@ -104,8 +104,17 @@ impl Oracles {
             let store = replies.stores().get(&replies.store_of(&name, 1));
             let written = store.and_then(|store| store.reference.first_saved_key(&name));
             // A TTL of 0 would delete the key at once.
-            let wanted =
+            let mut wanted =
                 BackupKey { ttl_millis: key.ttl_millis.map(|it| it.max(1)), ..key.clone() };
+            // The time since the backup is deducted. It is at most the time since the run began.
+            if let Some(saved) = wanted.ttl_millis {
+                let least = saved.saturating_sub(self.stamp.at.nanos() / 1_000_000);
+                if written.is_none() && least == 0 {
+                    continue;
+                }
+                let restored = written.as_ref().and_then(|it| it.ttl_millis);
+                wanted.ttl_millis = Some(restored.unwrap_or(saved).clamp(least, saved));
+            }
             if let Some(difference) = difference(Some(&wanted), written.as_ref()) {
                 return Err(format!("the store {difference}"));
             }

@@ -322,7 +322,8 @@ impl Oracles {
         let result =
             self.replies.as_mut().map(|replies| replies.completed(client, call, reply, applied));
         let lesson = call.is_read().then_some(reply_matches_log::OF_READS);
-        Some(self.reply_violation(result)?.with_lesson(lesson))
+        let violation = self.reply_violation(result).map(|it| it.with_lesson(lesson));
+        violation.or_else(|| self.check_punctual(client, call, reply))
     }
 
     /// Checks a value that may be out of date, and counts its mark.

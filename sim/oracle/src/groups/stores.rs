@@ -6,10 +6,12 @@ use crate::marks::{Mark, ServiceMarks};
 use crate::store::expiry::{self, ExpiringKey};
 use crate::store::reference_store::StoreId;
 use crate::store::watch;
+use history::Call;
 use kvapi::ClockTick;
+use labrpc::settings::PUNCTUAL_EXPIRY;
 use labrpc::{Index, NodeId, Role};
 use sim_model::checks::Violation;
-use sim_model::system::kv::{ChangesReply, ChangesRequest};
+use sim_model::system::kv::{ChangesReply, ChangesRequest, ClerkReply};
 use std::time::Duration;
 
 impl Oracles {
@@ -51,11 +53,30 @@ impl Oracles {
                 marks.hit(Mark::KeyExpiredAfterMove);
             }
         }
-        let has_more = !replies.stores()[&id].reference.expiring().is_empty();
+        let expiring = replies.stores()[&id].reference.expiring();
+        self.expiry.start(self.stamp.at, id, expiring.values());
+        let has_more = !expiring.is_empty();
         if !has_more && expired.is_empty() {
             marks.hit(Mark::TickAfterRemoval);
         }
         let detail = self.expiry.ticked(self.stamp.at, id, &expired, has_more).err()?;
+        Some(Violation::of(&expiry::INFO, detail, self.stamp))
+    }
+
+    /// With the setting `punctual_expiry`, checks that an operation has met no overdue key.
+    pub(super) fn check_punctual(
+        &self,
+        client: u32,
+        call: &Call,
+        reply: &ClerkReply,
+    ) -> Option<Violation> {
+        let replies =
+            self.replies.as_ref().filter(|_| PUNCTUAL_EXPIRY.get(&self.tuning) == Some(1))?;
+        let place = *reply.positions.first().filter(|_| !matches!(call, Call::Scan { .. }))?;
+        let id = replies.store_of(call.key(), place.group);
+        let store = replies.stores().get(&id)?;
+        let ttl = store.reference.ttl_at(call.key(), store.point(place)?)?;
+        let detail = self.expiry.check_punctual(client, id, call.key(), ttl).err()?;
         Some(Violation::of(&expiry::INFO, detail, self.stamp))
     }
 

@@ -11,6 +11,8 @@
 //!   within *E*. [`GhostState::min_elapsed`] counts only from then on, by the leader's own clock.
 //! - This check counts every answer that arrives at the leader, so *t* is never too early.
 //! - If the voters have changed, the time starts again.
+//! - The first answers to a new leader can take as long as its votes did. So its first check may
+//!   come after twice that time.
 
 use crate::ghost::ghost_state::HANDLED_WITHIN;
 use crate::ghost::{CheckResult, Fact, GhostState, Invariant, NodeMap, Quorums};
@@ -31,6 +33,7 @@ pub(super) static INFO: CheckInfo = CheckInfo {
              a majority has answered within an election timeout.",
     watches: &[
         FactKind::RoleEvent,
+        FactKind::TermEvent,
         FactKind::Delivered,
         FactKind::LeaderMessage,
         FactKind::OtherEvent,
@@ -43,6 +46,8 @@ pub struct CheckQuorum {
     /// The time within which a leader must step down. `None`: leaders do not check their quorum.
     limit: Option<Duration>,
     leaders: NodeMap<Leadership>,
+    /// When each server last voted for itself.
+    campaigns: NodeMap<Time>,
 }
 
 /// The contact of a leader with its voters.
@@ -53,6 +58,8 @@ struct Leadership {
     /// The limit counts from this time. A majority has answered at this time or later, or the
     /// leader was elected then, or this check noticed then that the voters had changed.
     confirmed: Time,
+    /// When the leader was elected, and how long its campaign took.
+    elected: (Time, Duration),
     /// With [`Difference::HeartbeatsDuringWrites`]: since when the leader is known to be beyond the
     /// limit with a durable log, and where this log ends.
     overdue: Option<(Time, Index)>,
@@ -90,7 +97,21 @@ impl Leadership {
 impl CheckQuorum {
     pub fn new(plan: &Plan) -> CheckQuorum {
         let limit = plan.knobs.election.max.0 * 2 + HANDLED_WITHIN;
-        CheckQuorum { limit: plan.knobs.check_quorum.then_some(limit), leaders: NodeMap::default() }
+        CheckQuorum {
+            limit: plan.knobs.check_quorum.then_some(limit),
+            leaders: NodeMap::default(),
+            campaigns: NodeMap::default(),
+        }
+    }
+
+    /// How long the campaign of a new leader has taken by its own clock. After a pause or a jump of
+    /// that clock, it may have been any time, but no leader allows for more than a few limits.
+    fn campaign_time(&self, known: &GhostState, node: NodeId, limit: Duration) -> Duration {
+        match self.campaigns.get(&node) {
+            Some(began) if known.is_steady_since(node, *began) => known.min_elapsed(node, *began),
+            Some(_) => 4 * limit,
+            None => Duration::ZERO,
+        }
     }
 
     /// Checks a server that sends a message as leader.
@@ -108,7 +129,9 @@ impl CheckQuorum {
         let last = leader.last_majority(node, now);
         leader.confirmed = leader.confirmed.max(last.unwrap_or(now));
         let silence = known.min_elapsed(node, leader.confirmed);
-        if silence <= limit || leader.waits_for_disk(known, node) {
+        let (elected_at, campaign) = leader.elected;
+        let is_new = known.min_elapsed(node, elected_at) <= 2 * campaign + limit / 2;
+        if silence <= limit || is_new || leader.waits_for_disk(known, node) {
             return Ok(());
         }
         Err(format!(
@@ -135,9 +158,13 @@ impl Invariant for CheckQuorum {
                     quorums,
                     answered: NodeMap::default(),
                     confirmed: now,
+                    elected: (now, self.campaign_time(known, *node, limit)),
                     overdue: None,
                 };
                 self.leaders.insert(*node, leader);
+            }
+            Fact::Emitted { node, event: Event::Term { vote, .. } } if *vote == Some(*node) => {
+                self.campaigns.insert(*node, now);
             }
             Fact::Emitted { node, event: Event::Role { .. } } => _ = self.leaders.remove(node),
             Fact::Emitted { node, event: Event::Transfer { .. } }

@@ -63,7 +63,8 @@ pub const RING_CHECKS: &[CheckInfo] = &[
     check(
         "regular-register",
         "With strict quorums and R + W > N, a read reflects each write that was acknowledged before \
-         the read began, unless a disk is lost",
+         the read began, unless a disk is lost. In a swarm, a read that finds nothing counts as \
+         strict",
         "Dynamo §4.5; Lamport, On Interprocess Communication",
         "This guarantee relies on the read and write quorums overlapping. List the servers in each \
          quorum. Were they all home replicas, and had any new replica received its keys yet?",

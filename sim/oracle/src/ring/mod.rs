@@ -108,6 +108,8 @@ pub struct RingOracle {
     has_requested_move: bool,
     removed: BTreeSet<NodeId>,
     detects_old_copies: bool,
+    /// Whether a read that finds nothing must be as current as a strict one.
+    pub is_absence_strict: bool,
     /// The checks that have failed, and the details. The caller takes them after each step.
     pub violations: Vec<(&'static str, String)>,
     /// The promises that did not apply to some write of this run, and why.
@@ -211,6 +213,8 @@ impl RingOracle {
         values: &[Bytes],
     ) {
         let reader = format!("client {client} reads");
+        let sloppy = quorums.sloppy && !(values.is_empty() && self.is_absence_strict);
+        let quorums = RingQuorums { sloppy, ..quorums };
         let siblings = self.check_siblings(&reader, &key, values);
         let seen = self.with_past(&siblings);
         let missed = acknowledged.iter().filter(|at| self.is_missed(**at, &siblings));

@@ -6,7 +6,8 @@
 //! of the operation that set it.
 //!
 //! During faults, a key may expire arbitrarily late. So only the final phase checks that keys
-//! expire at all: see [`GRACE`].
+//! expire at all: see [`GRACE`]. But if a plan has only faults that a store can make up for, such
+//! as a downtime, no reply may show a key that is overdue.
 
 use super::reference_map::{StorePoint, TimeToLive};
 use super::reference_store::{Store, StoreId};
@@ -91,6 +92,10 @@ pub struct ExpiryBounds {
     needless_ticks: BTreeMap<StoreId, u32>,
     /// When the first restore began. It sets TTLs without a client.
     pub first_restore: Option<Time>,
+    /// For each entry that set a time to live: when the next tick was applied.
+    started: BTreeMap<(StoreId, StorePoint), Time>,
+    /// When each client invoked its current operation.
+    invoked: BTreeMap<u32, Time>,
 }
 
 impl Default for ExpiryBounds {
@@ -104,6 +109,8 @@ impl Default for ExpiryBounds {
             began,
             needless_ticks,
             first_restore: None,
+            started: BTreeMap::new(),
+            invoked: BTreeMap::new(),
         }
     }
 }
@@ -118,6 +125,7 @@ impl ExpiryBounds {
     }
 
     pub fn invoked(&mut self, now: Time, client: u32, call: &Call) {
+        self.invoked.insert(client, now);
         let sets_ttl = |op: &TxnOp| {
             matches!(
                 op.kind,
@@ -147,6 +155,37 @@ impl ExpiryBounds {
     /// Records that some key of a store has a time to live after an operation.
     pub fn needs_ticks(&mut self, store: StoreId) {
         self.needless_ticks.remove(&store);
+    }
+
+    /// Records that these times to live run, because their store has applied a tick.
+    pub fn start<'a>(
+        &mut self,
+        now: Time,
+        store: StoreId,
+        all: impl Iterator<Item = &'a TimeToLive>,
+    ) {
+        all.for_each(|ttl| _ = self.started.entry((store, ttl.origin)).or_insert(now));
+    }
+
+    /// Checks that a client's operation has not met a key whose time was over when it began.
+    pub fn check_punctual(
+        &self,
+        client: u32,
+        store: StoreId,
+        key: &Key,
+        ttl: TimeToLive,
+    ) -> CheckResult {
+        let times = self.started.get(&(store, ttl.origin)).zip(self.invoked.get(&client));
+        let lived = times.map_or(Duration::ZERO, |(started, invoked)| invoked.since(*started));
+        let ttl = Duration::from_millis(ttl.millis);
+        if lived > ttl + GRACE {
+            return Err(format!(
+                "{} in {store} has a time to live of {ttl:?}, but client {client} still finds it \
+                 after {lived:?}",
+                quoted(key)
+            ));
+        }
+        Ok(())
     }
 
     /// Checks a tick that has advanced the clock of a store. `has_more`: other keys than the

@@ -275,6 +275,11 @@ impl ReferenceMap {
         &self.expiring
     }
 
+    /// The time to live that a key had after an entry.
+    pub fn ttl_at(&self, key: &Key, at: StorePoint) -> Option<TimeToLive> {
+        self.stored(key, at)?.ttl
+    }
+
     fn stored(&self, key: &Key, at: StorePoint) -> Option<StoredKey> {
         last_until(self.keys.get(key)?, at)?
     }

@@ -245,7 +245,9 @@ impl PlanRunner {
         deadline: Time,
     ) -> Option<bool> {
         let proposed = self.attempt(attempts, leader, command).await?;
-        let deadline = deadline.min(self.lab.now() + PROPOSE_AGAIN_AFTER);
+        // A plan that allows minutes has slow servers, and one attempt may need longer.
+        let patience = PROPOSE_AGAIN_AFTER.max(deadline.since(self.lab.now()) / 30);
+        let deadline = deadline.min(self.lab.now() + patience);
         Some(self.wait_until_applied(on, proposed, deadline).await)
     }
 

@@ -7,6 +7,7 @@
 mod activities;
 mod bulk;
 mod damage;
+mod downtime;
 mod failed_syncs;
 mod lasting_faults;
 mod lost_data;
@@ -15,6 +16,7 @@ mod only_loss;
 mod pairs;
 mod single_copies;
 mod sizes;
+mod slowness;
 mod stale_messages;
 mod steady_work;
 
@@ -44,6 +46,8 @@ pub(crate) const FOCUSES: &[Focus] = &[
     steady_work::FOCUS,
     failed_syncs::FOCUS,
     narrow_links::FOCUS,
+    slowness::FOCUS,
+    downtime::FOCUS,
 ];
 
 /// Of each `PERIOD` seeds, the last `FOCUSED` have a focus.

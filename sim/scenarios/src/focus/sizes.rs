@@ -106,23 +106,17 @@ fn read_page(rng: &mut Rng, can_watch: bool) -> KvOp {
     }
 }
 
-/// Only one client repeats its appends. Others could evict its receipt before the repetition.
+/// All clients retry their appends, so they evict each other's receipts before the retries.
 fn limit_receipts(rng: &mut Rng, plan: &mut Plan) {
     if plan.groups == 1 {
         return;
     }
     plan.set(settings::RECEIPTS.name, rng.in_range(1..=3));
-    for (nth, client) in plan.clients.iter_mut().enumerate() {
-        for op in &mut client.ops {
-            if let Op::Kv { op, .. } = op
-                && let KvOp::Append { key, value } | KvOp::AppendTwice { key, value } = op.clone()
-            {
-                *op = if nth == 1 {
-                    KvOp::AppendTwice { key, value }
-                } else {
-                    KvOp::Append { key, value }
-                };
-            }
+    for op in plan.clients.iter_mut().flat_map(|client| &mut client.ops) {
+        if let Op::Kv { op, .. } = op
+            && let KvOp::Append { key, value } = op.clone()
+        {
+            *op = KvOp::AppendTwice { key, value };
         }
     }
 }

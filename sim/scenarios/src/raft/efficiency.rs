@@ -152,10 +152,11 @@ fn stalled_acks(builder: &mut PlanBuilder) -> Plan {
     let mut plan = steady_cluster(builder, 3);
     plan.knobs.max_inflight = 100;
     let stall = Action::StallDisk { who: servers([2, 3]), span: SimDuration::secs(1) };
-    plan.elect(1).act(stall).start_count();
+    plan.elect(1).act(stall);
     stream(&mut plan, 20, 16, 5);
-    // From each follower: one for the stalled write, and one for all later entries and heartbeats.
-    plan.sleep_millis(950).expect_sent(AppendReply, 4..=4);
+    // When the stall ends, each follower sends one reply for the stalled write, and one for all
+    // later entries. It may also answer a heartbeat.
+    plan.sleep_millis(890).start_count().sleep_millis(60).expect_sent(AppendReply, 4..=6);
     plan
 }
 

@@ -12,6 +12,7 @@ use sim_model::kit::{Requirement, Scenario, small_limits};
 use sim_model::plan::{Action, Client, Fault, KvOp, Op, Plan, RuleAction, Selector};
 use sim_model::system::MessageClass;
 use sim_model::system::ring::{LWW_PREFIX, RANGES, RingCapabilities, RingKnobs, RingQuorums};
+use std::collections::BTreeSet;
 
 /// The clients and the faults are active for this long.
 const SECONDS: u64 = 12;
@@ -280,12 +281,26 @@ fn available_on_both_sides(rng: &mut Rng, mut plan: Plan) -> Plan {
     let count = side.min(plan.knobs.ring.n);
     let quorums = RingQuorums { r: count, w: count, sloppy: true };
     (plan.servers, plan.knobs.ring.spares) = (members, 0);
-    for client in &mut plan.clients[1..] {
-        client.ops.retain(|op| !matches!(op, Op::Kv { op: KvOp::UseQuorums(_), .. }));
+    let mut servers = Vec::from_iter((1..=members).map(Selector::s));
+    rng.shuffle(&mut servers);
+    let cut = servers.into_iter().take(side as usize).reduce(Selector::or).expect("one is cut off");
+    for (nth, client) in plan.clients[1..].iter_mut().enumerate() {
+        client.talks_to = if nth % 2 == 0 { cut.clone() } else { cut.clone().not() };
+        // Only homes can tell that a key is absent. So a client reads only what its side has.
+        let mut written = BTreeSet::new();
+        client.ops.retain(|op| match op {
+            Op::Kv { op: KvOp::UseQuorums(_) | KvOp::Delete { .. }, .. } => false,
+            Op::Kv { op: KvOp::Get { key }, .. } => written.contains(key),
+            Op::Kv { op: KvOp::Put { key, .. }, .. } => {
+                written.insert(key.clone());
+                true
+            }
+            _ => true,
+        });
     }
     plan.knobs.ring.quorums = quorums;
     plan.sampled.push(format!("instead: no spares, {quorums}, and {side} servers are cut off"));
-    plan.act(Action::Partition(vec![Selector::All.any(side)]));
+    plan.act(Action::Partition(vec![cut]));
     without_failures(plan)
 }
 

@@ -24,7 +24,7 @@ pub(crate) fn ring_plan(builder: &mut PlanBuilder, servers: u32, ring: RingKnobs
 
 pub(super) struct Story {
     pub plan: Plan,
-    key: String,
+    pub key: String,
     /// The preference list of the key, and then the spares.
     order: Vec<NodeId>,
     /// The number of operations of each client so far.

@@ -96,8 +96,12 @@ pub(super) const SCENARIOS: &[Scenario] = &[
         |builder| {
             let knobs = RingKnobs { quorums: SLOPPY, ..RingKnobs::default() };
             let story = &mut Story::new(builder, 5, knobs, LWW_PREFIX);
-            let (one, other) = (format!("{LWW_PREFIX}x"), format!("{LWW_PREFIX}y"));
-            story.partition(&[1, 4]).wait(GOSSIP);
+            // Each side has a home of the key that it reads.
+            let (one, other) = (format!("{LWW_PREFIX}x"), story.key.clone());
+            for (client, key) in [(1, &one), (2, &other)] {
+                story.call(client, KvOp::Put { key: key.clone(), value: "old".into() });
+            }
+            story.wait(GOSSIP).partition(&[1, 4]).wait(GOSSIP);
             story.call(1, KvOp::Put { key: one.clone(), value: "a".into() });
             story.call(2, KvOp::Put { key: other.clone(), value: "b".into() });
             story.call(1, KvOp::Get { key: other }).call(2, KvOp::Get { key: one });

@@ -6,12 +6,12 @@ use crate::raft::membership::enable_requirements;
 use labrpc::sim::{DurationRange, SimDuration};
 use labrpc::{NodeId, Rng, settings};
 use sim_model::kit::builder::PlanBuilder;
-use sim_model::kit::dsl::{idle_client, s};
+use sim_model::kit::dsl::{ScriptSteps, idle_client, s};
 use sim_model::kit::small_limits::size_between;
 use sim_model::kit::{Scenario, faults};
 use sim_model::plan::{
-    Action, Client, Engines, Fault, KvOp, MessageClass, Op, Plan, RuleAction, Selector, Trigger,
-    TriggerEvent,
+    Action, Client, Engines, Fault, Knobs, KvOp, MessageClass, Op, Plan, RuleAction, Selector,
+    Trigger, TriggerEvent,
 };
 use sim_model::{ClusterProcedure, Operator, OperatorCommand, Procedure};
 
@@ -46,7 +46,9 @@ const STORIES: [ClusterStory; 8] = [
 ];
 
 fn swarm(builder: &mut PlanBuilder) -> Plan {
-    let (about, tell) = STORIES[builder.seed as usize % STORIES.len()];
+    // One story more has no faults, because every operation of its clients must succeed.
+    let story = STORIES.get(builder.seed as usize % (STORIES.len() + 1));
+    let about = story.map_or("new servers get the number of a group that has left", |it| it.0);
     let mut plan = builder.plan_with_knobs(SERVERS);
     let rng = &mut builder.rng;
     (plan.groups, plan.voters) = (*rng.pick(&[3, 3, 4]), Some(SERVERS - 1));
@@ -73,6 +75,10 @@ fn swarm(builder: &mut PlanBuilder) -> Plan {
         ..stage.plain(200, ClusterProcedure::Join { group, force: false })
     });
     stage.add_operator(joins.into());
+    let Some((_, tell)) = story else {
+        reused_number(&mut stage);
+        return plan;
+    };
     stage.add_faults();
     tell(&mut stage);
     let mut rng = stage.builder.separate_rng("disaster");
@@ -110,6 +116,22 @@ fn backups(stage: &mut ClusterStage<'_>) {
     }
     stage.add_later(commands);
     stage.add_background();
+}
+
+/// The join must be refused, or else work.
+fn reused_number(stage: &mut ClusterStage<'_>) {
+    let (old, force) = (stage.rng().in_range(2..=3) as u32, stage.rng().chance(500_000));
+    let leave = stage.plain(500, ClusterProcedure::Leave { group: old, force: false });
+    let join = stage.plain(500, ClusterProcedure::Join { group: 4, force });
+    stage.add_later(vec![leave, join]);
+    let plan = &mut *stage.plan;
+    plan.groups = 4;
+    plan.final_phase.core = plan.default_core_servers();
+    plan.set(settings::REUSED_NUMBER.name, old.into());
+    plan.knobs.operation_timeout = SimDuration::secs(10);
+    plan.knobs.max_sessions = Knobs::default().max_sessions;
+    plan.sleep(DURATION).expect_failures(0);
+    plan.sleep(plan.knobs.operation_timeout).expect_failures(0);
 }
 
 /// A shard often leaves a group between two requests of a backup.

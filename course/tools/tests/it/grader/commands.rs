@@ -94,6 +94,8 @@ fn the_autograder_for_gradescope_grades_within_the_default_memory() {
     stdout(run(&dir, "course gradescope --part 3A,3B --seeds 2 --secret secret"));
     let root = dir.path();
     let zip = fs::File::open(dir.path().join("autograder.zip")).unwrap();
+    let mode = std::os::unix::fs::MetadataExt::mode(&zip.metadata().unwrap());
+    assert_eq!(mode & 0o077, 0, "the archive has the secret and the solution");
     let source = root.join("source");
     zip::ZipArchive::new(zip).unwrap().extract(&source).unwrap();
     stdout(Command::new("bash").arg("-n").arg(source.join("setup.sh")).output().unwrap());

@@ -42,9 +42,8 @@ impl Backend for ObservedBackend {
     }
 
     fn submit(&self, txn: Txn) -> TxnFuture {
-        let op = &txn.ops[0];
-        assert!(txn.ops.iter().all(|other| other.key == op.key), "{txn:?} has several keys");
-        self.ops.lock().unwrap().extend(txn.ops.iter().cloned());
+        let [op] = &txn.ops[..] else { panic!("{txn:?} has not exactly one operation") };
+        self.ops.lock().unwrap().push(op.clone());
         let in_progress = self.in_progress.clone();
         self.most_in_progress.fetch_max(in_progress.fetch_add(1, SeqCst) + 1, SeqCst);
         let result = match &op.key[..] {
@@ -253,25 +252,24 @@ fn flush_all_reaches_every_earlier_key_and_no_later_one() {
     let backend = ObservedBackend::new();
     let mut client = LocalClient::new(&backend);
     let sets: String = (0..600).map(|key| format!("set {key} 0 0 0 noreply\r\n\r\n")).collect();
-    assert_eq!(client.say(&(sets + "flush_all 30\r\n")), "OK\r\n");
-    let delayed = OpKind::Touch(Ttl::Millis(30_000));
-    assert_eq!(backend.take_ops().iter().filter(|op| op.kind == delayed).count(), 600);
+    assert_eq!(client.say(&sets), "");
     let replies = client.say("flush_all\r\nset a 0 0 0\r\n\r\nget a 7\r\nstats\r\ndelete a\r\n");
     assert!(replies.starts_with("OK\r\nSTORED\r\nVALUE a 0 0\r\n\r\nEND\r\n"), "{replies}");
-    for stat in ["pid 7", "curr_items 1", "cmd_set 601", "cmd_flush 2", "cmd_get 2", "get_hits 1"] {
+    for stat in ["pid 7", "curr_items 1", "cmd_set 601", "cmd_flush 1", "cmd_get 2", "get_hits 1"] {
         assert!(replies.contains(&format!("STAT {stat}\r\n")), "{stat}: {replies}");
     }
 }
 
 #[test]
-fn a_delayed_flush_all_lets_no_key_live_longer() {
+fn a_delayed_flush_all_is_refused_and_changes_nothing() {
     let backend = MemoryBackend::new(2);
     let mut client = LocalClient::new(&backend);
-    client.say("set a 0 5 0\r\n\r\nset b 0 0 0\r\n\r\nset c 0 90 0\r\n\r\nflush_all 30\r\n");
-    backend.advance(5_000);
-    assert_eq!(client.say("get a b c\r\n"), "VALUE b 0 0\r\n\r\nVALUE c 0 0\r\n\r\nEND\r\n");
-    backend.advance(25_000);
-    assert_eq!(client.say("get a b c\r\n"), "END\r\n");
+    let refusal = "SERVER_ERROR not executed: flush_all takes no delay here\r\n";
+    assert_eq!(client.say("set a 0 0 0 noreply\r\n\r\nflush_all 30\r\n"), refusal);
+    backend.advance(60_000);
+    assert_eq!(client.say("get a\r\n"), "VALUE a 0 0\r\n\r\nEND\r\n");
+    assert_eq!(client.say("flush_all 30 noreply\r\n"), refusal);
+    assert!(client.is_closed);
 }
 
 #[test]

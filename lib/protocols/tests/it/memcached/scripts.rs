@@ -32,10 +32,9 @@ const ODD_WORDS: &str = "0|00|-1|x|1x|+|-|noreply|NOREPLY|9000\t1|\t0|text0|9999
 const ODD_LINES: &str = "| |g|GET text0|getx text0|stats|stats x|version|version x|verbosity|\
     verbosity 0|verbosity x|verbosity noreply|verbosity 0 noreply|verbosity 0 0|verbosity 0 0 0|\
     gat 0|delete text0 0|delete text0 0 noreply|delete text0 7|delete noreply|get / HTTP/1.1";
-/// Separated by `|`. A delayed flush does not stay in effect (row "delayed `flush_all`").
+/// Separated by `|`. None has a delay (row "delayed `flush_all`").
 const FLUSHES: &str = "flush_all|flush_all 0|flush_all -1|flush_all noreply|flush_all 0 noreply|\
-    flush_all x|flush_all x noreply|flush_all noreply x|flush_all 0 x|flush_all 0 0 0|\
-    flush_all 9000\r\nflush_all";
+    flush_all x|flush_all x noreply|flush_all noreply x|flush_all 0 x|flush_all 0 0 0";
 
 /// Bytes that a client sends before it waits for the replies.
 #[derive(Default)]

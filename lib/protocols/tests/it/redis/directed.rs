@@ -178,10 +178,14 @@ fn an_unknown_outcome_ends_the_connection_and_nothing_is_sent_again() {
     let backend = MemoryBackend::new(1);
     backend.fail_next(no_leader());
     backend.fail_next(BackendError::Unknown);
+    let refusal =
+        "-TRYAGAIN not executed: an earlier command of this connection has an unknown outcome";
     assert_eq!(
         RedisClient::new(&backend).ask("incr a;incr a;ping;incr a"),
-        "-TRYAGAIN not executed: no leader \
-         -ERR outcome unknown: the command may have been executed, or may be executed later END"
+        format!(
+            "-TRYAGAIN not executed: no leader -ERR {} {refusal} {refusal} END",
+            BackendError::Unknown
+        )
     );
     assert_eq!(backend.submitted().len(), 2);
 }

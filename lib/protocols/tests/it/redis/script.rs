@@ -217,10 +217,6 @@ impl ScriptWriter {
             "reset" if self.script.commands.iter().any(|words| takes_a_buffer(&words[0])) => return,
             template => template,
         };
-        // Row "`SELECT`".
-        if template.starts_with("flushdb") {
-            self.script.push(&["SELECT", "0"]);
-        }
         let mut words = self.expand(template);
         match self.below(40) {
             // Without their last word, `scan`, `info` and `command info` have other replies.
@@ -235,6 +231,10 @@ impl ScriptWriter {
         let bytes = self.encode(&words);
         self.script.bytes.extend(bytes);
         self.script.commands.push(words.clone());
+        // Row "`SELECT`".
+        if template == "select V" {
+            self.script.push(&["SELECT", "0"]);
+        }
         // Row "`DBSIZE`": Redis removes a key that is set with a past time when it is next used.
         if template.starts_with("set K V O") {
             self.script.push(&[b"EXISTS".as_slice(), &words[1]]);

@@ -20,7 +20,9 @@ fn a_command_is_one_transaction_for_each_shard() {
 fn an_error_says_whether_some_shards_have_executed_a_write() {
     let again = "-TRYAGAIN not executed: no leader";
     let partly = "-ERR partly executed: only for 1 of 3 keys: no leader";
-    let unknown = format!("-ERR {} END", BackendError::Unknown);
+    let refusal =
+        "-TRYAGAIN not executed: an earlier command of this connection has an unknown outcome";
+    let unknown = format!("-ERR {} {refusal} END", BackendError::Unknown);
     for (command, failures, expected) in [
         ("mset a 1 b 1 c 1", vec![no_leader()], format!("{partly} *1 $1 a")),
         ("del a b c", vec![no_leader()], format!("{partly} *0")),

@@ -16,6 +16,7 @@ fn a_missing_feature_is_named_and_aborts_its_transaction() {
         ("client reply off", "unknown subcommand 'reply'"),
     ] {
         assert!(client.ask(command).starts_with(&format!("-ERR {error}")), "{command}");
+        client.ask("select 0");
         let replies = client.ask(&format!("multi;incr a;{command};exec"));
         assert!(replies.starts_with(&format!("+OK +QUEUED -ERR {error}")), "{replies}");
         assert!(replies.ends_with(EXECABORT), "{replies}");
@@ -25,10 +26,12 @@ fn a_missing_feature_is_named_and_aborts_its_transaction() {
 }
 
 #[test]
-fn a_flush_of_another_database_does_not_empty_the_only_one() {
+fn commands_for_another_database_do_not_reach_the_only_one() {
     let backend = MemoryBackend::new(2);
     let mut client = RedisClient::new(&backend);
-    let replies = client.ask("set a 1;select 1;flushdb;dbsize");
-    assert!(replies.ends_with("send `SELECT 0` first :1"), "{replies}");
-    assert_eq!(client.ask("select 0;flushdb;dbsize"), "+OK +OK :0");
+    client.ask("set a 1;select 1");
+    for command in ["set a 2", "get a", "del a", "flushdb", "flushall", "dbsize", "keys *"] {
+        assert!(client.ask(command).ends_with("send `SELECT 0` first"), "{command}");
+    }
+    assert_eq!(client.ask("select 0;get a"), "+OK $1 1");
 }

@@ -103,6 +103,7 @@ impl RingMonitor {
         if ledger.plan.settings.get(settings::RING_OLD_COPIES.name) == Some(&1) {
             oracle.expect_detection_of_old_copies();
         }
+        oracle.is_absence_strict = ledger.plan.is_strict();
         RingMonitor { ledger, system, oracle, probes: BTreeMap::new() }
     }
 

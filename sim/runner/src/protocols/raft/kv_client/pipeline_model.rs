@@ -86,6 +86,23 @@ impl<'a> Unexplained<'a> {
         self.expect("\r\n").map(|()| rest)
     }
 
+    /// After an unknown outcome, Redis answers the later commands that have arrived with errors. It
+    /// may deny the execution only of commands that it has not submitted, which are the last ones.
+    fn skip_refusals(&mut self, commands: usize) {
+        let mut lines =
+            self.output.split_inclusive(|byte| *byte == b'\n').take(commands).peekable();
+        let mut length = 0;
+        for start in ["-ERR outcome unknown", "-TRYAGAIN not executed"] {
+            if length == 0 && !self.calls.is_empty() && start.starts_with("-TRYAGAIN") {
+                break;
+            }
+            while let Some(line) = lines.next_if(|line| line.starts_with(start.as_bytes())) {
+                length += line.len();
+            }
+        }
+        self.output = &self.output[length..];
+    }
+
     fn take_call(&mut self, is_wanted: impl Fn(&Call) -> bool) -> Option<&'a BackendCall> {
         let at = self.calls.iter().position(|made| is_wanted(&made.call))?;
         Some(self.calls.remove(at))
@@ -119,6 +136,9 @@ impl ConnectionModel {
                 Ok(()) => continue,
                 Err(Halt::Flaw(flaw)) => return Some(format!("for command {nth}, {flaw}")),
                 Err(Halt::Closes) => must_close = true,
+            }
+            if self.protocol == ClientProtocol::Redis {
+                rest.skip_refusals(sent.len() - nth);
             }
             break;
         }
