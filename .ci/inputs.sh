@@ -29,7 +29,7 @@ inputs() {
     features) paths '*.rs' '*/Cargo.toml' '*clippy.toml' .ci/clippy tests/fuzz ;;
     readme) sources; paths README.md examples cli/tests/it tests/{it,plans,scripts,testkit} ;;
     go) sources -p go-labs; paths cli/{Cargo.toml,src/main.rs,src/go.rs} sim/wasm/tests ;;
-    oldest)
+    debug)
       sources -p shardlab-cli --features net,wasm
       paths labrpc/tests scripts/xtask tests/{fuzz,scripts,testkit} 'tests/it/*script*' ;;
     targets) paths '*.rs' '*/Cargo.toml' .ci/zig-cc ;;

@@ -13,7 +13,7 @@ permissions:
   contents: read
 
 env:
-  RUSTUP_TOOLCHAIN: 1.95.0
+  RUSTUP_TOOLCHAIN: 1.100.1
 
 jobs:
   step:
@@ -22,7 +22,7 @@ jobs:
     timeout-minutes: 90
     # The tests need the packages of Debian 12, network namespaces and loop devices.
     container:
-      image: rust:1.95.0-bookworm
+      image: rust:1.100.1-bookworm
       options: --privileged --init --shm-size 2g
     strategy:
       fail-fast: false

@@ -9,7 +9,7 @@ permissions:
   contents: read
 
 env:
-  RUSTUP_TOOLCHAIN: 1.95.0
+  RUSTUP_TOOLCHAIN: 1.100.1
 
 jobs:
   list:
@@ -28,7 +28,7 @@ jobs:
     timeout-minutes: 180
     # The tests need the packages of Debian 12, network namespaces and loop devices.
     container:
-      image: rust:1.95.0-bookworm
+      image: rust:1.100.1-bookworm
       options: --privileged --init --shm-size 2g
     strategy:
       fail-fast: false

@@ -159,7 +159,8 @@ impl<'a> GobReader<'a> {
     fn elements(&mut self, read: impl Fn(&mut Self) -> Option<String>) -> Option<String> {
         let (count, mut shown) = (self.unsigned()?, Vec::new());
         for nth in 0..count {
-            shown.extend(Some(read(self)?).filter(|_| nth < SHOWN_ELEMENTS));
+            let element = read(self)?;
+            shown.extend((nth < SHOWN_ELEMENTS).then_some(element));
         }
         shown.extend((count > SHOWN_ELEMENTS).then(|| format!("+{}", count - SHOWN_ELEMENTS)));
         Some(format!("[{}]", shown.join(" ")))

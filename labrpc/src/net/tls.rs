@@ -127,6 +127,7 @@ impl Tls {
     /// [`TlsError`] if a file is unreadable or invalid, if the key does not match the certificate,
     /// or if users other than the owner and the group of the key file have access to it.
     pub fn load(files: &TlsFiles) -> Result<Tls, TlsError> {
+        #[expect(deprecated, reason = "the other provider adds a large C library to every build")]
         let provider = Arc::new(ring::default_provider());
         let authority = Arc::new(Authority::load(&files.ca, provider.clone())?);
         let own = Arc::new(own(files, &provider)?);

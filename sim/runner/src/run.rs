@@ -107,9 +107,8 @@ fn simulate(
         if record != Record::Nothing {
             lab.trace_activity();
         }
-        let redraw = fork.and_then(|(it, choice)| {
-            Some(lab.fork_by(it.fork, choice)).filter(|_| it.redraws_plan)
-        });
+        let redraw =
+            fork.and_then(|(it, choice)| it.redraws_plan.then_some(lab.fork_by(it.fork, choice)));
         let shared = Arc::new(Shared::new(system, plan, redraw));
         let protocol = protocol_of(&shared.system).begin(lab.clone(), shared.clone());
         PlanRunner::new(lab, shared, protocol).run().await

@@ -120,7 +120,7 @@ impl GuestModule {
 
 fn engine() -> Result<Engine, String> {
     let mut config = Config::new();
-    config.async_support(true).max_wasm_stack(STACK_BYTES).async_stack_size(2 * STACK_BYTES);
+    config.max_wasm_stack(STACK_BYTES).async_stack_size(2 * STACK_BYTES);
     // With these settings, a guest computes the same on every processor.
     config.consume_fuel(true).cranelift_nan_canonicalization(true).relaxed_simd_deterministic(true);
     // The compiler of the guest has optimized it, and a student waits for this one after each edit.

@@ -64,7 +64,7 @@ pub(super) fn first_flaw(job: &Job, files: &BTreeMap<String, String>) -> Option<
         return Some(OutputFlaw { text, key, file: Some(file.into()), is_wrong_line: true });
     };
     let correct = quoted(line);
-    let usual_home = Some(home(key)).filter(|_| has_usual_homes);
+    let usual_home = has_usual_homes.then_some(home(key));
     let wrong = surplus.iter().find(|it| key_of(it.1) == *key);
     let wrong = wrong.or(surplus.iter().find(|it| Some(it.0) == usual_home.as_deref()));
     let text = match (wrong, &usual_home) {

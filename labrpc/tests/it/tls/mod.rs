@@ -95,6 +95,7 @@ impl ResolvesClientCert for FixedCertificate {
 fn tls_client(authority: &Authority, presented: Option<Arc<CertifiedKey>>) -> TlsConnector {
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_slice(authority.pem().as_bytes()).unwrap()).unwrap();
+    #[expect(deprecated, reason = "the tests have only one provider")]
     let config = ClientConfig::builder().with_root_certificates(roots);
     TlsConnector::from(Arc::new(
         config.with_client_cert_resolver(Arc::new(FixedCertificate(presented))),
@@ -344,6 +345,7 @@ fn a_dialler_rejects_a_node_id_that_the_certificate_does_not_name() {
             let listener = TcpListener::bind(localhost()).await.unwrap();
             let address = listener.local_addr().unwrap().to_string();
             let presented = SingleCertAndKey::from((*read(&sign(&authority))).clone());
+            #[expect(deprecated, reason = "the tests have only one provider")]
             let impostor = ServerConfig::builder()
                 .with_no_client_auth()
                 .with_cert_resolver(Arc::new(presented));

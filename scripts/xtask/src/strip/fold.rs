@@ -143,20 +143,24 @@ impl Fold<'_> {
                 Pat::Lit(literal) => self.source.text(range(literal)) == name,
                 _ => true,
             };
-            if let Some(arm) = it.arms.iter().find(|arm| is_chosen(&arm.pat)) {
+            let is_taken = |arm: &&Arm| match &arm.pat {
+                Pat::Guard(guarded) => is_chosen(&guarded.pat),
+                pattern => is_chosen(pattern),
+            };
+            if let Some(arm) = it.arms.iter().find(is_taken) {
                 self.keep(expression, &arm.body);
             }
             return;
         }
         let mut left: Vec<&Arm> = it.arms.iter().collect();
         for arm in &it.arms {
-            let Some((_, guard)) = &arm.guard else { continue };
+            let Pat::Guard(syn::PatGuard { pat, guard, .. }) = &arm.pat else { continue };
             match self.constant(guard) {
                 Some(false) => {
                     self.source.remove(range(arm));
                     left.retain(|other| !std::ptr::eq(*other, arm));
                 }
-                Some(true) => self.source.replace(range(&arm.pat).end..range(&**guard).end, ""),
+                Some(true) => self.source.replace(range(&**pat).end..range(&**guard).end, ""),
                 None => {}
             }
         }

@@ -41,7 +41,7 @@ pub(crate) fn with_direct_jumps(module: &[u8]) -> Option<Vec<u8>> {
     let mut changed = Module::new();
     for payload in Parser::new(0).parse_all(module) {
         let Some((id, range)) = payload.ok()?.as_section() else { continue };
-        let data = module.get(range)?;
+        let data = module.get(range.start as usize..range.end as usize)?;
         if id != u8::from(wasm_encoder::SectionId::Code) {
             changed.section(&RawSection { id, data });
             continue;
@@ -150,7 +150,7 @@ fn rewritten(body: &[u8]) -> Option<Vec<u8>> {
     let mut code = Vec::new();
     while !reader.eof() {
         let (operator, start) = reader.read_with_offset().ok()?;
-        code.push((operator, start..reader.original_position()));
+        code.push((operator, start as usize..reader.original_position() as usize));
     }
     let dispatcher = Dispatcher::find(&code)?;
     let jumps = dispatcher.head.map(|_| dispatcher.jumps(&code)).unwrap_or_default();

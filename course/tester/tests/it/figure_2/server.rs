@@ -266,7 +266,7 @@ impl<const DESIGN: u8> TextbookRaft<DESIGN> {
             self.state.term = self.state.term.next();
         }
         self.role = Candidate;
-        self.state.voted_for = Some(self.config.me).filter(|_| keeps(io, "vote-for-self"));
+        self.state.voted_for = keeps(io, "vote-for-self").then_some(self.config.me);
         self.save("save-candidacy", io);
         self.votes.retain(|_| io.bug("votes-not-cleared"));
         self.reset_timer("reset-at-election", io);
@@ -298,7 +298,7 @@ impl<const DESIGN: u8> TextbookRaft<DESIGN> {
         };
         let vote_granted = (is_free || !keeps(io, "vote-once")) && is_up_to_date;
         if vote_granted {
-            self.state.voted_for = Some(from).filter(|_| keeps(io, "record-vote"));
+            self.state.voted_for = keeps(io, "record-vote").then_some(from);
             self.save("save-vote", io);
             self.reset_timer("reset-at-vote", io);
         } else if io.bug("refusal-resets-timer") && self.role != Leader {

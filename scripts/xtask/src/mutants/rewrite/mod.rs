@@ -171,9 +171,9 @@ impl Rewriter<'_> {
     fn match_arms(&mut self, it: &ExprMatch) {
         self.visit_expr(&it.expr);
         let is_rest = |pattern: &Pat| matches!(pattern, Pat::Wild(_));
-        let has_rest = it.arms.iter().any(|arm| arm.guard.is_none() && is_rest(&arm.pat));
+        let has_rest = it.arms.iter().any(|arm| is_rest(&arm.pat));
         for arm in &it.arms {
-            let guard = arm.guard.as_ref().map(|(_, guard)| &**guard);
+            let guard = if let Pat::Guard(it) = &arm.pat { Some(&*it.guard) } else { None };
             let constant = guard.and_then(without_bugs);
             if constant == Some(false) {
                 continue; // Only a planted bug takes this arm.
@@ -233,7 +233,7 @@ impl Rewriter<'_> {
 
     /// The start of the names of an implementation's functions: `Log::` or `Log as Clone::`.
     fn owner(&self, it: &ItemImpl) -> String {
-        let interface = it.trait_.as_ref().map(|(_, path, _)| self.source.original(range(path)));
+        let interface = it.trait_.as_ref().map(|(path, _)| self.source.original(range(path)));
         let interface = interface.map_or(String::new(), |path| format!(" as {path}"));
         let name = format!("{}{interface}::", self.source.original(range(&*it.self_ty)));
         name.split_whitespace().collect::<Vec<_>>().join(" ")
@@ -316,7 +316,7 @@ fn without_bugs(condition: &Expr) -> Option<bool> {
 
 /// Whether an implementation only produces text for people.
 fn is_for_text(it: &ItemImpl) -> bool {
-    let interface = it.trait_.as_ref().and_then(|(_, path, _)| path.segments.last());
+    let interface = it.trait_.as_ref().and_then(|(path, _)| path.segments.last());
     interface.is_some_and(|name| name.ident == "Debug" || name.ident == "Display")
 }
 

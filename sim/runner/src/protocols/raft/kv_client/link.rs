@@ -291,7 +291,7 @@ mod tests {
         {
             let backend =
                 ClientBackend { shards: 1, tuning: Tuning::default(), queue: Mutex::default() };
-            let _result = Some(backend.enqueue(earlier)).filter(|_| is_awaited);
+            let _result = is_awaited.then_some(backend.enqueue(earlier));
             drop(backend.enqueue(read()));
             assert_eq!(backend.queue().waiting[1].overtaken, overtaken);
         }
