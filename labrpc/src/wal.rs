@@ -87,7 +87,12 @@ impl Tail {
 
     #[inline]
     fn try_read_next<'a>(&mut self, bytes: &'a [u8]) -> Result<&'a [u8], InvalidFrame> {
-        let rest = bytes.get(self.end as usize..).unwrap_or_default();
+        self.read_first(bytes.get(self.end as usize..).unwrap_or_default())
+    }
+
+    /// Reads the record at the start of `rest`, the bytes after the part read so far.
+    #[inline]
+    pub(crate) fn read_first<'a>(&mut self, rest: &'a [u8]) -> Result<&'a [u8], InvalidFrame> {
         let frame = frame::parse(rest, MAX_RECORD + HEAD).map_err(InvalidFrame::Frame)?;
         let head = Head::of(frame.payload).ok_or(InvalidFrame::Frame(FrameError::NotAFrame))?;
         if head.offset != self.end || head.chain != self.chain {

@@ -125,6 +125,8 @@ pub struct ServiceClerk<M: StateMachine> {
     leader: usize,
     /// The last leader that a server has named, but that the list lacks.
     pub(crate) unlisted_leader: Option<NodeId>,
+    /// Whether a request ends when that leader changes, so that the caller can update the list.
+    pub(crate) stops_at_unlisted_leader: bool,
     patience: LeaderPatience,
     old_commands: Vec<(Kind, Bytes)>,
     /// The server that answered the last attempt, and when that attempt began.
@@ -172,6 +174,7 @@ impl<M: StateMachine> ServiceClerk<M> {
             config,
             leader: 0,
             unlisted_leader: None,
+            stops_at_unlisted_leader: false,
             patience: LeaderPatience::default(),
             old_commands: Vec::new(),
             last_answered: None,
@@ -442,7 +445,9 @@ impl<M: StateMachine> ServiceClerk<M> {
             };
             self.last_answered = None;
             failed_servers += 1;
-            self.select_server(hint);
+            if self.select_server(hint) && self.stops_at_unlisted_leader {
+                return Err(Failure::Unknown);
+            }
             if failed_servers % self.servers.len() == 0 {
                 self.env.sleep(self.config.backoff * backoff_factor).await;
                 backoff_factor = (backoff_factor * 2).min(MAX_BACKOFF_FACTOR);
@@ -476,11 +481,12 @@ impl<M: StateMachine> ServiceClerk<M> {
     }
 
     /// Selects the server for the next request: the leader that the last response named, or the
-    /// next server in the list.
-    fn select_server(&mut self, hint: Option<NodeId>) {
+    /// next server in the list. Returns whether the response named a new leader outside the list.
+    fn select_server(&mut self, hint: Option<NodeId>) -> bool {
         let named = hint.and_then(|hint| self.servers.iter().position(|&server| server == hint));
-        self.unlisted_leader = hint.filter(|_| named.is_none()).or(self.unlisted_leader);
         self.leader = named.unwrap_or((self.leader + 1) % self.servers.len());
+        let unlisted = hint.filter(|_| named.is_none());
+        unlisted.is_some_and(|leader| self.unlisted_leader.replace(leader) != Some(leader))
     }
 }
 

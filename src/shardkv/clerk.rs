@@ -517,6 +517,7 @@ impl Clerk {
             *known = (servers.clone(), clerk());
         }
         known.1.avoid(&self.silent);
+        known.1.stops_at_unlisted_leader = true;
         Some((group, &mut known.1, servers.len() as u32))
     }
 }

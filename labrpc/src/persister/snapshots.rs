@@ -1,12 +1,13 @@
 //! The snapshot files of a node. They are independent of its log, so the node can write a snapshot
 //! while it appends to the log.
 
-use super::{MissingPart, RecoveryError, Seal, read_snapshot, seal};
-use crate::blocking::BlockingDisk;
+use super::{FORMAT, MissingPart, RecoveryError, Seal, read_snapshot, seal};
+use crate::blocking::{BlockingDisk, BlockingFile};
 use crate::disk::Disk;
 use crate::disk_op::DiskError;
 use crate::settings;
-use crate::wal::{self, Tail};
+use crate::wal::{self, InvalidFrame, Tail};
+use labgob::frame::FrameError;
 use std::collections::BTreeMap;
 
 /// Snapshots are framed in chunks of this many bytes.
@@ -121,6 +122,26 @@ impl Snapshots {
         read_snapshot(&image, id, &self.identity)
     }
 
+    /// The chunks of a snapshot that must never be in memory as a whole, each with whether it is
+    /// the last. They end early unless the file is intact. [`Snapshots::read`] then tells why.
+    pub fn chunks_blocking(
+        &self,
+        disk: &BlockingDisk,
+        id: SnapshotId,
+    ) -> impl Iterator<Item = (Vec<u8>, bool)> + use<> {
+        let mut tail = Tail::new(id.salt());
+        let file = disk.open(&id.file()).ok().and_then(|file| {
+            let seal: Seal = labgob::decode(&next_record(&*file, &mut tail)?).ok()?;
+            let size = u64::from_le_bytes(seal.sealed);
+            let fits = seal.format == FORMAT && seal.identity == self.identity;
+            (fits && file.size().ok()? == size).then_some((file, size))
+        });
+        std::iter::from_fn(move || {
+            let (file, size) = file.as_ref()?;
+            Some((next_record(&**file, &mut tail)?, tail.end == *size))
+        })
+    }
+
     /// Removes all snapshots except `id`, or all if `id` is `None`. Call this only when no durable
     /// record refers to any of the snapshots to remove.
     ///
@@ -135,5 +156,21 @@ impl Snapshots {
             }
         }
         Ok(())
+    }
+}
+
+/// Reads the record that follows `tail`. `None` at the end of the file, and at any damage.
+fn next_record(file: &dyn BlockingFile, tail: &mut Tail) -> Option<Vec<u8>> {
+    let mut bytes = Vec::new();
+    loop {
+        match tail.read_first(&bytes) {
+            Ok(record) => return Some(record.into()),
+            Err(InvalidFrame::Frame(FrameError::Incomplete { missing })) => {
+                let known = bytes.len();
+                bytes.resize(known + missing, 0);
+                file.read_at(tail.end + known as u64, &mut bytes[known..]).ok().filter(|it| *it)?;
+            }
+            Err(_) => return None,
+        }
     }
 }

@@ -138,6 +138,11 @@ impl Boot<'_> {
         let stored = match in_engine.filter(|stored| stored.last().index >= base.index) {
             Some(stored) => stored,
             None if base == EntryId::ZERO => Stored::latest(MemoryEngine::default(), None)?,
+            None if let Some(copy) =
+                self.with_files(move |files| files.convert_file(base)).await? =>
+            {
+                copy
+            }
             None => {
                 let stream = self.recovery.snapshots().read(storage::snapshot_id(base)).await?;
                 let label = Label { index: base.index, term: base.term, received: None };

@@ -363,6 +363,26 @@ impl Files {
         }
     }
 
+    /// Like [`Files::convert`], for a snapshot file that may not fit into memory. `None` unless the
+    /// disk engine is configured and the file is intact.
+    pub fn convert_file(&mut self, snapshot: EntryId) -> Result<Option<Stored>, EngineError> {
+        if self.config.engine.kind != EngineKind::Disk {
+            return Ok(None);
+        }
+        let mut offset = 0;
+        for (data, done) in
+            self.snapshots.chunks_blocking(&self.disk, storage::snapshot_id(snapshot))
+        {
+            let chunk = ReceivedChunk { snapshot, offset, done, data: data.into() };
+            offset += chunk.data.len() as u64;
+            if let Some(copy) = self.receive(&chunk).inspect_err(|error| self.make_room(error))? {
+                return Ok(Some(copy));
+            }
+        }
+        self.remove_incoming_up_to(snapshot)?;
+        Ok(None)
+    }
+
     // --- files that are no longer needed
 
     fn remove(&self, is_obsolete: impl Fn(&str) -> bool) -> Result<(), DiskError> {

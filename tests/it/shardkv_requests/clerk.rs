@@ -70,6 +70,22 @@ fn a_client_tries_each_server_of_a_silent_group_once_before_it_looks_for_a_new_o
 }
 
 #[test]
+fn a_client_reads_the_members_again_as_soon_as_it_hears_of_an_unknown_leader() {
+    let run = get(1_000, |arrival| match arrival {
+        (0, _, LatestConfig) => Reaction::config(owned_by(1, 1)),
+        (_, _, LatestConfig) => {
+            let mut config = owned_by(1, 2);
+            config.groups.insert(GroupId(1), vec![NodeId(13), NodeId(12)]);
+            Reaction::config(config)
+        }
+        (_, 13, _) => absent(),
+        _ => Reaction::respond(Response::NotLeader(Some(NodeId(13)))).delayed(5),
+    });
+    assert_eq!(run.arrivals[1..], [(0, 11, Get), (5, 1, LatestConfig), (5, 13, Get)]);
+    assert_eq!(run.outcome, Ok(None));
+}
+
+#[test]
 fn a_client_tries_each_server_of_a_silent_controller_once_before_it_returns_to_the_group() {
     let script = |arrival: Arrival| match arrival {
         (0, _, LatestConfig) => Reaction::config(owned_by(1, 1)),

@@ -91,7 +91,12 @@ impl ClientNode {
         let may_be_full = is_write
             && error == CallError::Refused
             && self.shared.plan.settings.contains_key(labrpc::settings::DISK_ROOM_LEFT.name);
-        let is_excused = may_be_evicted || may_be_full || error == CallError::Unsupported;
+        // So could a retry whose receipt is evicted.
+        let may_be_forgotten = is_write
+            && error == CallError::Unknown
+            && self.shared.plan.settings.contains_key(labrpc::settings::RECEIPTS.name);
+        let is_excused =
+            may_be_evicted || may_be_forgotten || may_be_full || error == CallError::Unsupported;
         if self.env.now() < deadline && !is_excused {
             self.lab.report(&ClientReport::GaveUp { failure: failure.clone(), is_write });
         }
