@@ -278,7 +278,10 @@ pub fn free_http_ports() -> u16 {
     loop {
         // Tests of the same process get different ports.
         let port = 3_000 + (start + NEXT.fetch_add(1, Ordering::Relaxed)) % 300 * COUNT;
-        let is_free = |port| TcpListener::bind(("127.0.0.1", port)).is_ok();
+        // Browsers refuse these ports.
+        let is_banned =
+            |port| matches!(port, 3659 | 4045 | 4190 | 5060 | 6000 | 6566 | 6665 | 6697);
+        let is_free = |port| !is_banned(port) && TcpListener::bind(("127.0.0.1", port)).is_ok();
         if (port..port + COUNT).all(is_free) {
             return port;
         }
