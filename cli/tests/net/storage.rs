@@ -141,3 +141,34 @@ fn a_node_with_a_budget_keeps_its_data_in_one_heap() {
     // The log, the write buffer and the changes for watchers each have the 300 kB of values.
     assert!(kilobytes > 900, "the heap has only {kilobytes} kB");
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_node_that_switches_to_the_disk_engine_does_not_load_its_snapshot() {
+    let mut sandbox = Sandbox::new("convert-large");
+    let up = sandbox.start_cluster(&args("cluster up --groups 1 --replicas 1 --dir data"), "up");
+    let write = |keys: u64| {
+        let load = "--value-size 100000 --clients 4 --rate 10 --warm-up 0s --for 100ms";
+        run(&sandbox, &format!("bench --dir data --keys {keys} {load}"));
+    };
+    let size = |prefix: &str| {
+        let files = fs::read_dir(sandbox.root.join("data/g1-1/disk")).unwrap().flatten();
+        let files = files.filter(|file| file.file_name().to_string_lossy().starts_with(prefix));
+        files.filter_map(|file| file.metadata().ok()).map(|it| it.len() >> 20).sum::<u64>()
+    };
+    write(1_500);
+    // A node does read its whole log.
+    wait_until("a snapshot has replaced most of the log", || {
+        (size("snap-") > 130 && size("log-") < 30).then_some(()).or_else(|| {
+            write(100);
+            None
+        })
+    });
+    sandbox.stop(up, "-TERM");
+    sandbox.start_cluster(&args("cluster up --memory 64MiB --dir data"), "up");
+    let status = sandbox.read(&format!("/proc/{}/status", sandbox.read("data/g1-1/pid").trim()));
+    let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB"));
+    let kilobytes: u64 = peak.unwrap().trim().parse().unwrap();
+    assert!(kilobytes < 140 << 10, "the node has used {kilobytes} kB");
+    assert_eq!(run(&sandbox, "kv scan --dir data").lines().count(), 1_500);
+}
