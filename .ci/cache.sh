@@ -12,18 +12,12 @@ restore_dependencies() {
   fi
 }
 
-# Prints the files that Cargo has built from registry packages. The name of each contains the same
-# hash as the name of its fingerprint, `PACKAGE-HASH`.
+# Prints the directories in which Cargo has built registry packages.
 dependency_files() {
-  local packages fingerprints hashes
-  packages=$(awk -F '"' '/^name = / { name = $2 } /^source = "registry/ { print name "-[0-9a-f]{16}" }' \
+  local packages
+  packages=$(awk -F '"' '/^name = / { name = $2 } /^source = "registry/ { print ".*/" name }' \
     Cargo.lock adapters/Cargo.lock)
-  for fingerprints in {,adapters/}target/*/.fingerprint; do
-    [ -d "$fingerprints" ] || continue
-    hashes=$(find "$fingerprints" -maxdepth 1 -printf '%f\n' | grep -xE "$packages" |
-      sed 's/.*-//') || continue
-    find "${fingerprints%/*}"/{.fingerprint,build,deps} -maxdepth 1 | grep -F "$hashes"
-  done
+  printf '%s\n' {,adapters/}target/*/build/* | grep -xE "$packages"
 }
 
 save_dependencies() {

@@ -8,8 +8,9 @@ use crate::limits::ChildLimits;
 use crate::{cache, carried};
 use rustix::process::Signal;
 use serde_json::Value;
-use std::collections::BTreeMap;
-use std::ffi::OsString;
+use std::collections::{BTreeMap, BTreeSet};
+use std::env::consts::DLL_EXTENSION;
+use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Read};
 use std::os::unix::process::ExitStatusExt;
@@ -65,6 +66,8 @@ pub struct Kit {
     rustc: PathBuf,
     /// The `.rlib` file of each crate.
     libraries: BTreeMap<String, PathBuf>,
+    /// Where the libraries and their dependencies are. Cargo gives each its own directory.
+    directories: BTreeSet<PathBuf>,
     /// How much the compiler optimizes a solution.
     opt_level: u8,
 }
@@ -126,9 +129,10 @@ impl Kit {
         // Cargo builds the dependencies of build scripts and macros again, without optimization.
         built.sort_by_key(|(is_optimized, _)| *is_optimized);
         let libraries = built.into_iter().map(|(_, library)| library).collect();
+        let directories = messages.lines().filter_map(directories_of).flatten().collect();
         let sysroot = output_of(&checkout, "rustc", "--print sysroot")?;
         let rustc = Path::new(sysroot.trim()).join("bin/rustc");
-        Ok(Kit { checkout, rustc, libraries, opt_level })
+        Ok(Kit { checkout, rustc, libraries, directories, opt_level })
     }
 
     /// The root of the checkout.
@@ -216,8 +220,17 @@ impl Kit {
         out.join("labs").canonicalize().map_err(broken)
     }
 
+    /// The arguments that let the compiler find the crates on which the libraries depend.
+    pub fn search_path(&self) -> impl Iterator<Item = OsString> {
+        let prefix = OsStr::new("-Ldependency=");
+        self.directories.iter().map(move |dir| [prefix, dir.as_os_str()].join(OsStr::new("")))
+    }
+
     /// The argument that gives a solution the crate `name` under the name `alias`.
-    fn library(&self, alias: &str, name: &str) -> Result<OsString, CompileError> {
+    ///
+    /// # Errors
+    /// If Cargo has not built that crate.
+    pub fn library(&self, alias: &str, name: &str) -> Result<OsString, CompileError> {
         let mut argument = OsString::from(format!("--extern={alias}="));
         argument.push(self.file_of(name)?);
         Ok(argument)
@@ -234,9 +247,6 @@ impl Kit {
         crates: &[OsString],
         limits: ChildLimits,
     ) -> Result<(), CompileError> {
-        let mut dependencies = OsString::from("-Ldependency=");
-        // Cargo reports a selected package, such as the tester, outside the directory `deps`.
-        dependencies.push(self.file_of("serde")?.with_file_name(""));
         let log = out.join("rustc.log");
         // All source files have relative names, and short messages quote no library. So the
         // messages, and the locations of panics, are the same on each machine.
@@ -246,7 +256,7 @@ impl Kit {
             .arg(&self.rustc)
             .args(args.split(' '))
             .args(["--edition=2024", "--cfg=madsim", "-Awarnings", "--error-format=short"])
-            .arg(dependencies)
+            .args(self.search_path())
             .args(crates)
             .current_dir(out)
             .env_clear()
@@ -309,6 +319,15 @@ fn library_of(line: &str) -> Option<(bool, (String, PathBuf))> {
     let mut files = message["filenames"].as_array()?.iter().filter_map(Value::as_str);
     let file = files.find(|file| file.ends_with(".rlib"))?;
     Some((is_optimized, (message["target"]["name"].as_str()?.to_owned(), file.into())))
+}
+
+/// The directories of the files of a library or a macro, from a message of Cargo.
+fn directories_of(line: &str) -> Option<Vec<PathBuf>> {
+    let message: Value = serde_json::from_str(line).ok()?;
+    let files = message["filenames"].as_array()?.iter().filter_map(Value::as_str).map(Path::new);
+    let is_library =
+        |file: &&Path| file.extension().is_some_and(|it| it == "rlib" || it == DLL_EXTENSION);
+    files.filter(is_library).map(|file| file.parent().map(Path::to_owned)).collect()
 }
 
 /// The checkout that [`KIT_VARIABLE`] names, if the variable is set and not empty.

@@ -82,7 +82,7 @@ fn through_cargo() -> Option<String> {
     let package = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR")?).canonicalize().ok()?;
     let (program, here) = (std::env::current_exe().ok()?, std::env::current_dir().ok()?);
     // An installed program can inherit the variables from a test or a task of another project.
-    program.ancestors().skip(1).take(2).find(|dir| dir.join(".cargo-lock").exists())?;
+    profile_directory(&program)?;
     let workspace_of = |dir: &Path| {
         dir.ancestors().find(|dir| dir.join("Cargo.lock").exists()).map(Path::to_owned)
     };
@@ -101,11 +101,16 @@ fn through_cargo() -> Option<String> {
     Some(command + " --")
 }
 
+/// The directory of the profile with which Cargo has built a program, such as `target/release`. A
+/// test is in `build/PACKAGE/HASH/out` below it.
+fn profile_directory(program: &Path) -> Option<&Path> {
+    program.ancestors().skip(1).take(5).find(|dir| dir.join(".cargo-lock").exists())
+}
+
 /// `cargo run` with the profile for simulations. In the directory of a course, that is the profile
 /// `dev`, and `--release` would build everything a second time.
 pub fn cargo_run() -> &'static str {
     let program = std::env::current_exe().unwrap_or_default();
-    // A test is one directory deeper than a program.
-    let is_dev = program.ancestors().skip(1).take(2).any(|directory| directory.ends_with("debug"));
+    let is_dev = profile_directory(&program).is_some_and(|directory| directory.ends_with("debug"));
     if is_dev && !cfg!(debug_assertions) { "cargo run" } else { "cargo run --release" }
 }

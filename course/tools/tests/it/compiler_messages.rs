@@ -51,13 +51,6 @@ fn a_mistake_in_an_async_method_gets_one_error_at_its_line() {
 /// The grader's messages are short and have no notes, so this test calls the compiler itself.
 #[test]
 fn an_import_of_what_std_lacks_says_why_and_what_to_use() {
-    let libraries = std::env::current_exe().unwrap().with_file_name("");
-    let files = fs::read_dir(&libraries).unwrap().map(|entry| entry.unwrap().path());
-    let is_std = |name: &str| name.contains("/libshardlab_std-") && name.ends_with(".rlib");
-    let std = files
-        .filter(|file| is_std(&file.to_string_lossy()))
-        .max_by_key(|file| file.metadata().unwrap().modified().unwrap())
-        .unwrap();
     let dir = tempfile::tempdir().unwrap();
     for (item, advice) in [
         ("collections::HashMap", "would make runs unrepeatable. Use `BTreeMap`"),
@@ -68,8 +61,8 @@ fn an_import_of_what_std_lacks_says_why_and_what_to_use() {
         let file = dir.path().join("lib.rs");
         fs::write(&file, format!("use std::{item};")).unwrap();
         let mut rustc = Command::new("rustc");
-        rustc.arg(file).args(["--edition=2024", "--crate-type=rlib", "-L"]).arg(&libraries);
-        rustc.arg(format!("--extern=std={}", std.display())).arg("--out-dir").arg(dir.path());
+        rustc.arg(file).args(["--edition=2024", "--crate-type=rlib"]).args(KIT.search_path());
+        rustc.arg(KIT.library("std", "shardlab_std").unwrap()).arg("--out-dir").arg(dir.path());
         // Like Cargo, because the library has the paths of its sources relative to the workspace.
         rustc.current_dir(KIT.checkout());
         let errors = String::from_utf8(rustc.output().unwrap().stderr).unwrap();
