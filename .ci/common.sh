@@ -37,6 +37,7 @@ slow_tests() {
   echo a_plan_cannot_move_a_shard_without_the_controller
   echo a_plan_with_an_operation_that_this_design_lacks_is_refused
   echo a_page_holds_a_million_events
+  echo a_group_with_round_trips_of_a_second_elects_a_leader_and_serves
   echo each_cut_passes_the_earlier_parts_and_fails_its_own_only_as_not_written
   echo a_check_that_a_lock_no_longer_protects_is_found_and_shrunk_to_that_lock
 }

@@ -23,13 +23,13 @@ pub(crate) struct DiskMonitor {
 
 impl DiskMonitor {
     /// Begins to log each change in the condition of the disk.
-    pub fn start(self) -> Arc<DiskMonitor> {
+    pub(crate) fn start(self) -> Arc<DiskMonitor> {
         let monitor = Arc::new(self);
         monitor.host.env().spawn(monitor.clone().log_problems());
         monitor
     }
 
-    pub fn report(&self) -> DiskReport {
+    pub(crate) fn report(&self) -> DiskReport {
         let space = DiskSpace::of(Path::new(&self.dir)).zip((self.room_for_data)());
         DiskReport {
             name: self.name.clone(),

@@ -34,13 +34,13 @@ pub(crate) struct Ticker<S> {
 }
 
 impl<S: Ord + Copy> Ticker<S> {
-    pub fn new(env: Env, config: ServiceConfig) -> Ticker<S> {
+    pub(crate) fn new(env: Env, config: ServiceConfig) -> Ticker<S> {
         Ticker { env, stopwatches: Stopwatches::new(config), timer: None }
     }
 
     /// Returns whether a tick is due. `stores` are those that need ticks, in order. The other
     /// arguments are as for [`Reconciler::poll`].
-    pub fn poll_due(
+    pub(crate) fn poll_due(
         &mut self,
         context: &mut Context<'_>,
         stores: &[(S, ClockStatus)],
@@ -57,7 +57,7 @@ impl<S: Ord + Copy> Ticker<S> {
     }
 
     /// Returns the ticks to propose now. With `time`, they also cover the time since the stamps.
-    pub fn tick(
+    pub(crate) fn tick(
         &mut self,
         stores: &[(S, ClockStatus)],
         time: Option<WallTime>,
@@ -74,13 +74,13 @@ impl<S: Ord + Copy> Ticker<S> {
     }
 
     /// Whether a tick of this leader has just advanced the store.
-    pub fn has_just_ticked(&self, store: S, now: OwnTime) -> bool {
+    pub(crate) fn has_just_ticked(&self, store: S, now: OwnTime) -> bool {
         let applied = self.stopwatches.running.get(&store).and_then(|it| it.applied);
         applied.is_some_and(|at| now.since(at).1 <= MAX_TICK.as_micros() as u64)
     }
 
     /// See [`Reconciler::on_delay`].
-    pub fn skip_delay(&mut self) {
+    pub(crate) fn skip_delay(&mut self) {
         self.stopwatches.skip_until(OwnTime::now(&self.env));
     }
 }

@@ -39,7 +39,7 @@ pub(in crate::shardkv) struct ShardClocks {
 }
 
 impl ShardClocks {
-    pub fn new(env: Env, config: ServiceConfig) -> ShardClocks {
+    pub(crate) fn new(env: Env, config: ServiceConfig) -> ShardClocks {
         ShardClocks {
             ticker: Ticker::new(env.clone(), config),
             env,
@@ -52,12 +52,12 @@ impl ShardClocks {
         }
     }
 
-    pub fn attach(&mut self, node: &Node) {
+    pub(crate) fn attach(&mut self, node: &Node) {
         self.node = Some(node.clone());
     }
 
     /// The arguments are as for [`crate::rsm::Reconciler::poll`].
-    pub fn poll(
+    pub(crate) fn poll(
         &mut self,
         context: &mut Context<'_>,
         machine: &ShardKv,
@@ -135,19 +135,19 @@ impl ShardClocks {
     }
 
     /// See [`crate::rsm::Reconciler::on_delay`].
-    pub fn skip_delay(&mut self) {
+    pub(crate) fn skip_delay(&mut self) {
         self.ticker.skip_delay();
     }
 
     /// A key that was written while a tick waited gets its deadline from that tick.
-    pub fn renew(&self, command: &mut GroupCommand) {
+    pub(crate) fn renew(&self, command: &mut GroupCommand) {
         if let (GroupCommand::StampedTicks { stamp, .. }, Some(time)) = (command, self.time) {
             *stamp = time.at(OwnTime::now(&self.env)).latest;
         }
     }
 
     /// Whether a key is overdue by this server's own clock, and no fresh tick contradicts that.
-    pub fn is_behind(&self, machine: &ShardKv) -> bool {
+    pub(crate) fn is_behind(&self, machine: &ShardKv) -> bool {
         let mut stamped = machine.clock_statuses().filter_map(|(shard, status)| {
             Some((shard, status.stamp?.saturating_add(status.due.saturating_sub(status.clock))))
         });

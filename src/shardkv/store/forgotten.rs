@@ -29,20 +29,20 @@ pub(crate) struct Forgotten {
 }
 
 impl Forgotten {
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.sealed.is_empty() && self.open.is_empty()
     }
 
-    pub fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.sealed.len() >= MAX_GENERATIONS
     }
 
-    pub fn contains(&self, fingerprint: u64) -> bool {
+    pub(crate) fn contains(&self, fingerprint: u64) -> bool {
         self.open.contains(&fingerprint)
             || self.sealed.iter().any(|(_, it)| it.binary_search(&fingerprint).is_ok())
     }
 
-    pub fn insert(&mut self, fingerprint: u64) {
+    pub(crate) fn insert(&mut self, fingerprint: u64) {
         if self.open.insert(fingerprint) {
             self.sum = self.sum.wrapping_add(fingerprint);
         }
@@ -53,13 +53,13 @@ impl Forgotten {
     }
 
     /// The shard needs ticks only while it has more generations than it keeps in any case.
-    pub fn clock_status(&self, clock: u64) -> Option<ClockStatus> {
+    pub(crate) fn clock_status(&self, clock: u64) -> Option<ClockStatus> {
         let (deadline, _) = self.sealed.front().filter(|_| self.sealed.len() > KEPT_GENERATIONS)?;
         Some(ClockStatus::until(*deadline, clock))
     }
 
     /// The clock of the shard has advanced to `clock`.
-    pub fn tick(&mut self, clock: u64) {
+    pub(crate) fn tick(&mut self, clock: u64) {
         for (deadline, _) in &mut self.sealed {
             if let Deadline::AfterNextTick(micros) = *deadline {
                 *deadline = Deadline::At(clock.saturating_add(micros));
@@ -74,17 +74,17 @@ impl Forgotten {
     }
 
     /// A digest that is equal for equal fingerprints, and 0 if there are none.
-    pub fn digest(&self) -> u64 {
+    pub(crate) fn digest(&self) -> u64 {
         self.sum
     }
 
-    pub fn save(&self, bytes: &mut Vec<u8>) {
+    pub(crate) fn save(&self, bytes: &mut Vec<u8>) {
         codec::put(bytes, &(&self.open, self.sealed.len() as u64));
         self.sealed.iter().for_each(|(deadline, it)| codec::put(bytes, &(deadline, &it[..])));
     }
 
     /// Reads what [`Forgotten::save`] has appended, and advances `bytes` past it.
-    pub fn load(bytes: &mut &[u8]) -> Result<Forgotten, Malformed> {
+    pub(crate) fn load(bytes: &mut &[u8]) -> Result<Forgotten, Malformed> {
         let (open, generations): (BTreeSet<u64>, u64) = codec::take(bytes)?;
         let mut sealed = VecDeque::new();
         for _ in 0..generations {

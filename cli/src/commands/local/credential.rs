@@ -7,13 +7,13 @@ use std::path::{Path, PathBuf};
 use userio::{WriteRule, write_file_as};
 
 /// The file in the directory of a store that has the token of its client ports.
-pub const TOKEN_FILE: &str = "http-token";
+pub(crate) const TOKEN_FILE: &str = "http-token";
 
 /// The file in the directory of a store that has a secret which a command has created.
-pub const SECRET_FILE: &str = "secret";
+pub(crate) const SECRET_FILE: &str = "secret";
 
 /// Creates a secret for a new store if nothing else could keep other users out. Returns its path.
-pub fn secret_if_needed(dir: &Path) -> Result<Option<PathBuf>, CliError> {
+pub(crate) fn secret_if_needed(dir: &Path) -> Result<Option<PathBuf>, CliError> {
     if LocalPeer::check_support().is_ok() {
         return Ok(None);
     }
@@ -24,7 +24,7 @@ pub fn secret_if_needed(dir: &Path) -> Result<Option<PathBuf>, CliError> {
 }
 
 /// Writes 128 random bits as text, to a file that no other user can read at any time.
-pub fn create_credential(path: &Path) -> CliResult {
+pub(crate) fn create_credential(path: &Path) -> CliResult {
     let mut bytes = [0; 16];
     getrandom::fill(&mut bytes).map_err(CliError::failed)?;
     let text = format!("{:032x}", u128::from_be_bytes(bytes));

@@ -12,7 +12,7 @@ mod ports;
 mod startup;
 
 pub use cluster::{CONFIG_FILE, LocalCluster, add_nodes, check_format, group_node_names};
-pub use credential::{SECRET_FILE, TOKEN_FILE, create_credential, secret_if_needed};
+pub(crate) use credential::{SECRET_FILE, TOKEN_FILE, create_credential, secret_if_needed};
 pub use nodes::{
     LocalNode, LocalNodes, POLL_INTERVAL, describe_stopped, end_up, last_error, lock_for_up,
     require_stopped,

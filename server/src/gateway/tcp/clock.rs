@@ -13,24 +13,24 @@ const READ_INTERVAL: Duration = Duration::from_secs(5);
 /// After this time, the members may have changed.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
-pub struct GroupClock {
+pub(crate) struct GroupClock {
     context: Arc<Context>,
     latest: Mutex<Option<WallTime>>,
 }
 
 impl GroupClock {
-    pub fn new(context: Arc<Context>) -> GroupClock {
+    pub(crate) fn new(context: Arc<Context>) -> GroupClock {
         GroupClock { context, latest: Mutex::new(None) }
     }
 
     /// The earliest time that it can be. Until the group has replied, only the own clock is known.
-    pub fn unix_millis(&self) -> u64 {
+    pub(crate) fn unix_millis(&self) -> u64 {
         let now = OwnTime::now(&self.context.client.env());
         lock(&self.latest).map_or(now.wall, |time| time.at(now).earliest) / 1_000
     }
 
     /// Reads the clocks of the group from time to time, forever.
-    pub async fn follow(self: Arc<Self>) {
+    pub(crate) async fn follow(self: Arc<Self>) {
         let Context { client, own, .. } = &*self.context;
         loop {
             let group = client.nodes().into_iter().filter(|node| node.role == own.role);
