@@ -9,10 +9,11 @@ use futures::FutureExt;
 use labrpc::sim::{Activity, within};
 use labrpc::{Env, Time, lock};
 use std::future::poll_fn;
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Poll, ready};
 use std::time::Duration;
+use tokio::runtime::event_loop::EventLoop;
 use tokio::runtime::{Builder, Handle, RngSeed, Runtime, UnhandledPanic};
 use tokio::task::JoinHandle;
 
@@ -50,11 +51,11 @@ impl BootRuntime {
         let os = NodeOs::new(&machine);
         let mut driver = RuntimeDriver { runtime: None, machine: machine.clone(), os };
         let runtime = driver.enter(|| match &driver.os {
-            Some(os) => os.build_runtime(&mut builder),
-            None => builder.start_paused(true).build(),
+            Some(os) => os.build_runtime(&mut builder).map(|it| NodeRuntime::OnDemand(it.into())),
+            None => builder.start_paused(true).build().map(NodeRuntime::Ticking),
         });
         let runtime = runtime.expect("the process has a few free file descriptors");
-        let handle = driver.runtime.insert(runtime).handle().clone();
+        let handle = driver.runtime.insert(runtime).handle();
         env.spawn(driver.run());
         BootRuntime { handle, machine }
     }
@@ -79,9 +80,35 @@ impl BootRuntime {
     }
 }
 
+enum NodeRuntime {
+    /// See [`ticks`].
+    Ticking(Runtime),
+    /// For a node with an operating system of its own.
+    OnDemand(Mutex<EventLoop>),
+}
+
+impl NodeRuntime {
+    fn handle(&self) -> Handle {
+        match self {
+            NodeRuntime::Ticking(runtime) => runtime.handle().clone(),
+            NodeRuntime::OnDemand(runtime) => lock(runtime).handle().clone(),
+        }
+    }
+
+    /// A plain drop would wait for threads, which tokio forbids inside another runtime.
+    fn shut_down(self) {
+        match self {
+            NodeRuntime::Ticking(runtime) => runtime.shutdown_background(),
+            NodeRuntime::OnDemand(runtime) => {
+                runtime.into_inner().unwrap_or_else(PoisonError::into_inner).shutdown_background();
+            }
+        }
+    }
+}
+
 struct RuntimeDriver {
     /// `None` only while it is built or dropped.
-    runtime: Option<Runtime>,
+    runtime: Option<NodeRuntime>,
     machine: Arc<BootMachine>,
     /// `None` if the runtime is stepped in ticks.
     os: Option<NodeOs>,
@@ -122,22 +149,23 @@ impl RuntimeDriver {
     }
 
     /// Runs the tasks that are ready. Returns the time until the next step, if one is due.
-    fn step(&self, runtime: &Runtime, elapsed: Duration) -> Option<Duration> {
-        let run_tasks = |elapsed| match &self.os {
-            Some(os) => os.run_until_idle(runtime),
-            None => Some(ticks::step(runtime, &self.machine, elapsed)),
+    fn step(&self, runtime: &NodeRuntime, elapsed: Duration) -> Option<Duration> {
+        let run_tasks = |elapsed| match runtime {
+            NodeRuntime::OnDemand(runtime) => self.os.as_ref()?.run_until_idle(&mut lock(runtime)),
+            NodeRuntime::Ticking(runtime) => Some(ticks::step(runtime, &self.machine, elapsed)),
         };
         let mut pause = run_tasks(elapsed);
         // As on a thread of their own, jobs run outside `block_on`, which forbids blocking calls.
         let next_job = || lock(&self.machine.jobs).pop_front();
         for _ in 0..ROUNDS {
             let Some(job) = next_job() else { return pause };
-            let handle = runtime.enter();
+            let handle = runtime.handle();
+            let entered = handle.enter();
             let activity = || Activity::function(self.machine.env.id(), "spawn_blocking");
             self.machine.is_in_job.store(true, Relaxed);
             within(activity, job);
             self.machine.is_in_job.store(false, Relaxed);
-            drop(handle);
+            drop(entered);
             pause = run_tasks(Duration::ZERO);
         }
         Some(TICK)
@@ -152,8 +180,7 @@ impl Drop for RuntimeDriver {
         self.enter(|| {
             let jobs = std::mem::take(&mut *lock(&self.machine.jobs));
             drop(jobs);
-            // A plain drop would wait for threads, which tokio forbids inside another runtime.
-            runtime.into_iter().for_each(Runtime::shutdown_background);
+            runtime.into_iter().for_each(NodeRuntime::shut_down);
         });
     }
 }

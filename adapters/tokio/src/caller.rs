@@ -42,25 +42,40 @@ impl Frame<'_> {
     }
 
     fn is_users(&self) -> bool {
-        let package = self.function.trim_start_matches(['<', '&']).split_once("::");
         match self.file() {
             Some(file) => file.contains(".rs:") && !is_foreign(&file),
-            None => package.is_some_and(|(package, _)| !LIBRARIES.contains(&package)),
+            None => self.package().is_some_and(|it| !LIBRARIES.contains(&it)),
         }
+    }
+
+    /// The method of a primitive type, such as `<bool>::then`, names no package.
+    fn package(&self) -> Option<&str> {
+        let (first, _) = self.function.trim_start_matches(['<', '&']).split_once("::")?;
+        first.chars().all(|it| it == '_' || it.is_alphanumeric()).then_some(first)
     }
 
     /// The frames from here on belong to the simulator.
     fn is_driver(&self) -> bool {
         let file = concat!(env!("CARGO_MANIFEST_DIR"), "/src/boot.rs");
-        self.function.contains("sim_tokio::boot::RuntimeDriver")
+        self.name().starts_with("sim_tokio::boot::RuntimeDriver")
             || self.file().is_some_and(|it| it.starts_with(file))
     }
 
-    /// With only line tables, a name has type arguments and no path.
+    /// The path of the function as in source code, without type arguments and closures. With only
+    /// line tables, a name has no path.
     fn name(&self) -> String {
-        let plain =
-            self.function.split_once('<').filter(|it| !it.0.is_empty() && !it.0.contains("::"));
-        plain.map_or(self.function, |it| it.0).replace("::{{closure}}", "")
+        let mut plain = String::new();
+        let mut depth = 0;
+        // A method begins with its type in angle brackets.
+        for letter in self.function.trim_start_matches('<').replace("->", "").chars() {
+            match letter {
+                '<' | '{' => depth += 1,
+                '>' | '}' => depth = 0.max(depth - 1),
+                _ if depth == 0 => plain.push(letter),
+                _ => {}
+            }
+        }
+        Vec::from_iter(plain.split("::").filter(|it| !it.is_empty())).join("::")
     }
 }
 
@@ -113,5 +128,15 @@ fn the_first_line_of_the_user_is_found_with_any_kind_of_names() {
     };
     assert_eq!(call("std::fs::write", "/a.rs").unwrap(), "/a.rs:5:6 calls `std::fs::write`");
     assert_eq!(call("write<&str>", "/a.rs").unwrap(), "/a.rs:5:6 calls `write`");
+    let method = call("<a::B<u8>>::c::<fn() -> u8>::{closure#0}", "/a.rs");
+    assert_eq!(method.unwrap(), "/a.rs:5:6 calls `a::B::c`");
     assert_eq!(call("write", "/.cargo/registry/src/a.rs"), None);
+}
+
+#[test]
+fn without_debug_information_primitive_types_and_type_arguments_do_not_mislead() {
+    let text = "0: tokio::poll\n1: <bool>::then::<sim_tokio::boot::RuntimeDriver>\n\
+                2: std::thread::spawn::<service::main::{closure#0}>\n3: service::main\n";
+    let call = UserCall::parse(text).unwrap();
+    assert_eq!(call.to_string(), "`service::main` calls `std::thread::spawn`");
 }

@@ -15,7 +15,7 @@ pub(crate) const ROUNDS: u32 = 32;
 /// Each tick is an event of the run, and most would be those of clients between two operations.
 const RESTING_TICK: Duration = Duration::from_millis(50);
 
-pub(crate) fn has_ready_tasks(runtime: &Runtime) -> bool {
+fn has_ready_tasks(runtime: &Runtime) -> bool {
     let queues = runtime.metrics();
     queues.global_queue_depth() + queues.worker_local_queue_depth(0) > 0
 }

@@ -93,6 +93,25 @@ macro_rules! guarded {
 
 const CHANGING_FLAGS: c_int = libc::O_WRONLY | libc::O_RDWR | libc::O_CREAT | libc::O_TRUNC;
 
+/// Libraries in C call this function. So do allocators, whose reads must not cause an allocation.
+///
+/// # Safety
+/// As for the real function.
+#[unsafe(no_mangle)]
+unsafe extern "C" fn open(path: *const c_char, flags: c_int, mut rest: ...) -> c_int {
+    let creates = flags & libc::O_CREAT != 0 || flags & libc::O_TMPFILE == libc::O_TMPFILE;
+    // SAFETY: the caller vouches for the arguments, which include a mode if it creates a file.
+    unsafe {
+        let mode: c_uint = if creates { rest.next_arg() } else { 0 };
+        let changes = flags & CHANGING_FLAGS != 0;
+        if for_node(|machine, _| changes && refuses_path(machine, path, true)) == Some(true) {
+            *libc::__errno_location() = libc::EPERM;
+            return -1;
+        }
+        real!(open(*const c_char, c_int, c_uint) -> c_int)(path, flags, mode)
+    }
+}
+
 // The functions that Rust's standard library calls. `open64` is variadic, as `syscall` is.
 guarded! {
     open64(path: *const c_char, flags: c_int, mode: c_uint) -> c_int = -1,
@@ -112,9 +131,6 @@ guarded! {
         if |machine| refuses_path(machine, path, true);
     chmod(path: *const c_char, mode: mode_t) -> c_int = -1,
         if |machine| refuses_path(machine, path, true);
-    // Libraries in C call this one. So do allocators, whose reads must not cause an allocation.
-    open(path: *const c_char, flags: c_int, mode: c_uint) -> c_int = -1,
-        if |machine| flags & CHANGING_FLAGS != 0 && refuses_path(machine, path, true);
     // `remove_dir_all` opens its directory in this way, and then names only the entries.
     openat64(at: c_int, path: *const c_char, flags: c_int, mode: c_uint) -> c_int = -1,
         if |machine| at == libc::AT_FDCWD

@@ -1,21 +1,22 @@
-//! Learns from tokio's system calls when it has work, so that an idle node takes no steps.
+//! Runs the runtime of a service only when it has work, so that an idle node takes no steps.
 //!
-//! A runtime without ready tasks calls `epoll_wait` with the time until its next timer. Whoever
-//! wakes one of its tasks writes to its `eventfd`.
+//! tokio's event loop tells when its next timer is due. Whoever wakes one of its tasks between two
+//! steps writes to its `eventfd`.
 
 use super::{NodeOs, for_node};
-use crate::ticks::{ROUNDS, TICK, has_ready_tasks};
+use crate::ticks::{ROUNDS, TICK};
 use futures::task::AtomicWaker;
-use labrpc::lock;
 use libc::{c_int, c_uint, c_void, epoll_event, size_t, ssize_t};
 use std::cell::{Cell, RefCell};
-use std::future::poll_fn;
 use std::io;
-use std::sync::atomic::{AtomicI32, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, Once};
-use std::task::{Poll, Waker};
+use std::sync::atomic::{AtomicBool, AtomicI32, Ordering::Relaxed};
+use std::sync::{Arc, Once};
 use std::time::Duration;
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::Builder;
+use tokio::runtime::event_loop::EventLoop;
+
+/// The tasks in one round. `Runtime` looks at its timers after as many.
+const TASKS_IN_ROUND: usize = 61;
 
 thread_local! {
     /// The driver of each runtime of the run, by its `eventfd`.
@@ -28,16 +29,7 @@ thread_local! {
 #[derive(Default)]
 pub(super) struct Poller {
     eventfd: AtomicI32,
-    step: Mutex<Step>,
-}
-
-#[derive(Default)]
-struct Step {
-    /// Ends the step. `None` between steps.
-    waker: Option<Waker>,
-    rounds: u32,
-    /// The milliseconds for which tokio wants to wait, or a negative number for no limit.
-    timeout: Option<c_int>,
+    is_stepping: AtomicBool,
 }
 
 /// Each runtime holds a few descriptors, and many tests may run at once.
@@ -53,10 +45,10 @@ fn raise_limit_of_files() {
 }
 
 impl NodeOs {
-    pub(crate) fn build_runtime(&self, builder: &mut Builder) -> io::Result<Runtime> {
+    pub(crate) fn build_runtime(&self, builder: &mut Builder) -> io::Result<EventLoop> {
         static RAISE: Once = Once::new();
         RAISE.call_once(raise_limit_of_files);
-        let runtime = builder.enable_io().build()?;
+        let runtime = builder.enable_io().build_event_loop()?;
         self.poller.eventfd.store(LATEST_EVENTFD.get(), Relaxed);
         let driver = self.machine.driver.clone();
         DRIVERS.with_borrow_mut(|all| all.push((LATEST_EVENTFD.get(), driver)));
@@ -65,7 +57,7 @@ impl NodeOs {
     }
 
     pub(super) fn is_stepping(&self) -> bool {
-        lock(&self.poller.step).waker.is_some()
+        self.poller.is_stepping.load(Relaxed)
     }
 
     pub(crate) fn forget_runtime(&self) {
@@ -74,17 +66,19 @@ impl NodeOs {
     }
 
     /// Returns the time until the runtime has work again, or `None` if it has no timer.
-    pub(crate) fn run_until_idle(&self, runtime: &Runtime) -> Option<Duration> {
-        *lock(&self.poller.step) = Step::default();
-        let timeout = runtime.block_on(poll_fn(|context| {
-            let step = &mut *lock(&self.poller.step);
-            step.waker = step.timeout.is_none().then(|| context.waker().clone());
-            step.timeout.map_or(Poll::Pending, Poll::Ready)
-        }));
-        if timeout == 0 || has_ready_tasks(runtime) {
-            return Some(TICK);
+    pub(crate) fn run_until_idle(&self, runtime: &mut EventLoop) -> Option<Duration> {
+        self.poller.is_stepping.store(true, Relaxed);
+        for _ in 0..ROUNDS {
+            runtime.tick(TASKS_IN_ROUND);
+            if runtime.next_sleep() != Some(Duration::ZERO) {
+                break;
+            }
         }
-        u64::try_from(timeout).ok().map(Duration::from_millis)
+        self.poller.is_stepping.store(false, Relaxed);
+        runtime.next_sleep().map(|pause| {
+            let millis = pause.as_nanos().div_ceil(TICK.as_nanos()).max(1);
+            Duration::from_millis(millis as u64)
+        })
     }
 }
 
@@ -97,16 +91,7 @@ unsafe extern "C" fn epoll_wait(
     capacity: c_int,
     timeout: c_int,
 ) -> c_int {
-    let is_in_step = for_node(|_, os| {
-        let step = &mut *lock(&os.poller.step);
-        step.rounds += 1;
-        if timeout != 0 || step.rounds >= ROUNDS {
-            step.timeout = Some(timeout);
-            step.waker.iter().for_each(Waker::wake_by_ref);
-        }
-        step.waker.is_some()
-    });
-    if is_in_step == Some(true) {
+    if for_node(|_, os| os.is_stepping()) == Some(true) {
         return 0;
     }
     // SAFETY: the caller vouches for the arguments.

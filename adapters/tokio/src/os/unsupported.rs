@@ -5,7 +5,8 @@ use labrpc::lock;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::Builder;
+use tokio::runtime::event_loop::EventLoop;
 
 pub(crate) enum NodeOs {}
 
@@ -18,11 +19,11 @@ impl NodeOs {
         None
     }
 
-    pub(crate) fn build_runtime(&self, _: &mut Builder) -> io::Result<Runtime> {
+    pub(crate) fn build_runtime(&self, _: &mut Builder) -> io::Result<EventLoop> {
         match *self {}
     }
 
-    pub(crate) fn run_until_idle(&self, _: &Runtime) -> Option<Duration> {
+    pub(crate) fn run_until_idle(&self, _: &mut EventLoop) -> Option<Duration> {
         match *self {}
     }
 
