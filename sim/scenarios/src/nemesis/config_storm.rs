@@ -26,6 +26,8 @@ pub const NEMESIS: Nemesis = Nemesis {
         for at in builder.times(duration, pace) {
             for op in changes(builder, plan) {
                 plan.at(at, Action::Invoke { client: 1, op });
+                // The groups adopt one configuration at a time, so they may end with a backlog.
+                plan.final_phase.within.0 += SimDuration::millis(100).0;
             }
         }
         let events = [

@@ -29,6 +29,7 @@ use futures::FutureExt;
 use futures::future::select;
 use history::{Call, Expect, Reply};
 use kvapi::{ChangePage, Txn};
+use labrpc::settings::{DISK_ROOM_LEFT, RECEIPTS};
 use labrpc::{NodeId, Rng, Time};
 use sim_model::PlannedCall;
 use sim_model::plan::{ClientProtocol, Knobs, KvOp};
@@ -90,13 +91,8 @@ impl ClientNode {
             is_write && self.shared.plan.knobs.max_sessions < Knobs::default().max_sessions;
         let may_be_full = is_write
             && error == CallError::Refused
-            && self.shared.plan.settings.contains_key(labrpc::settings::DISK_ROOM_LEFT.name);
-        // So could a retry whose receipt is evicted.
-        let may_be_forgotten = is_write
-            && error == CallError::Unknown
-            && self.shared.plan.settings.contains_key(labrpc::settings::RECEIPTS.name);
-        let is_excused =
-            may_be_evicted || may_be_forgotten || may_be_full || error == CallError::Unsupported;
+            && self.shared.plan.settings.contains_key(DISK_ROOM_LEFT.name);
+        let is_excused = may_be_evicted || may_be_full || error == CallError::Unsupported;
         if self.env.now() < deadline && !is_excused {
             self.lab.report(&ClientReport::GaveUp { failure: failure.clone(), is_write });
         }
@@ -249,7 +245,17 @@ impl Worker {
             call,
             Call::Cas { .. } | Call::Delete { .. } | Call::Scan { .. } | Call::Txn(_)
         );
-        if let Some(error) = error.filter(|error| !is_optional || *error != CallError::Unsupported)
+        // The second clerk cannot learn the outcome of the first one if the receipt is evicted, or
+        // if a full disk refuses its own command.
+        let settings = &self.client.shared.plan.settings;
+        let may_stay_unknown = matches!(route, Route::TwoClerks)
+            && [RECEIPTS.name, DISK_ROOM_LEFT.name].iter().any(|it| settings.contains_key(*it));
+        if may_stay_unknown && error == Some(CallError::Unknown) {
+            let number = self.client.number;
+            let operation = describe_call(&call);
+            self.client.count_failure(format!("client {number} got no outcome of `{operation}`"));
+        } else if let Some(error) =
+            error.filter(|error| !is_optional || *error != CallError::Unsupported)
         {
             self.client.failed(describe_call(&call), !call.is_read(), error, deadline);
         }
