@@ -30,6 +30,14 @@ crate::bug_macros::bugs! {
         difficulty: (Medium, because "a group must stay down for longer than a key has left"),
         rule: "this program: a key that has expired stays expired",
     }
+    /// The log does not say when a TTL was set. If the group stops before the next tick, the TTL
+    /// begins only when the group returns.
+    TtlWriteNotStamped = "ttl-write-not-stamped" {
+        suite: "shardkv",
+        layer: Service,
+        difficulty: (Medium, because "a group must stop between a write and the next tick"),
+        rule: "this program: a key that has expired stays expired",
+    }
     /// A leader makes up for a downtime by its own wall clock, which may be wrong.
     OwnWallClockTrusted = "own-wall-clock-trusted" {
         suite: "shardkv",

@@ -77,6 +77,11 @@ impl KvCommand {
         }
     }
 
+    /// Whether the command can give a key a new time to live.
+    pub(crate) fn sets_ttl(&self) -> bool {
+        matches!(self, KvCommand::Batch(batch) if batch.iter().any(Txn::sets_ttl))
+    }
+
     /// Checks the sizes of all keys and values, and describes the command.
     ///
     /// # Errors

@@ -41,10 +41,11 @@ pub struct SavedKey {
 }
 
 impl SavedKey {
-    /// `now` is for a TTL that no stamped tick has started.
-    pub(super) fn new(key: Bytes, stored: StoredKey, shard: &Shard, now: Option<u64>) -> SavedKey {
+    /// `now` is for a TTL without a stamp.
+    pub(crate) fn new(key: Bytes, stored: StoredKey, shard: &Shard, now: Option<u64>) -> SavedKey {
         let StoredKey { value, flags, ttl_millis, is_running } = stored;
-        let as_of = ttl_millis.and(shard.stamp().filter(|_| is_running).or(now));
+        let stamp = if is_running { shard.stamp() } else { shard.write_stamp() };
+        let as_of = ttl_millis.and(stamp.or(now));
         SavedKey { key, value, flags, ttl_millis, as_of }
     }
 

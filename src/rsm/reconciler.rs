@@ -7,7 +7,7 @@
 use super::machine::StateMachine;
 use crate::raft::Node;
 use labrpc::Term;
-use std::task::Context;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 /// How long a server waits before it polls its reconciler again after Raft has rejected a command
@@ -41,6 +41,12 @@ pub trait Reconciler<M: StateMachine>: Send {
 
     /// Updates a command that has waited, just before it is proposed.
     fn renew(&mut self, _command: &mut M::Command) {}
+
+    /// Returns what to log in place of a client's command, if anything. `Pending` holds the command
+    /// back, and a leader must then count as [behind](Reconciler::is_behind) until it is ready.
+    fn prepare(&mut self, _machine: &M, _command: &M::Command) -> Poll<Option<M::Command>> {
+        Poll::Ready(None)
+    }
 
     /// Gives the reconciler its server's Raft node, before the first poll.
     fn attach(&mut self, _node: &Node) {}

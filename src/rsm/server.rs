@@ -354,11 +354,20 @@ impl<M: StateMachine> Driver<M> {
             if matches!(outcome, ApplyOutcome::Refused(_)) && self.observer.is_some() {
                 self.observe_refusal(&LogCommand::Operate { session, seq, command });
             }
-            self.respond(&request, self.response(&outcome));
-        } else if self.admit(OperationKey::Operate(session, seq), &request, info) {
-            // Such a request has the encoding of its `LogCommand`. The log gets a copy, because the
-            // body keeps the whole buffer of its connection.
-            let command = Bytes::copy_from_slice(&request.body);
+            return self.respond(&request, self.response(&outcome));
+        }
+        let prepared = match &mut self.reconciler {
+            Some(reconciler) => reconciler.prepare(self.replica.machine(), &command),
+            None => Poll::Ready(None),
+        };
+        let Poll::Ready(prepared) = prepared else { return self.hold_command(request) };
+        if self.admit(OperationKey::Operate(session, seq), &request, info) {
+            let command = match prepared {
+                Some(command) => encoded(&LogCommand::Operate { session, seq, command }),
+                // Such a request has the encoding of its `LogCommand`. The log gets a copy, because
+                // the body keeps the whole buffer of its connection.
+                None => Bytes::copy_from_slice(&request.body),
+            };
             self.submit(OperationKey::Operate(session, seq), request, command);
         }
     }

@@ -13,7 +13,9 @@ impl ShardKv {
     pub(super) fn apply_own(&mut self, command: &GroupCommand) -> GroupReply {
         match command {
             // A client's command needs a session and goes through `apply_once`.
-            GroupCommand::Client(_) | GroupCommand::ClientOnce { .. } => GroupReply::Changed(false),
+            GroupCommand::Client(_)
+            | GroupCommand::ClientOnce { .. }
+            | GroupCommand::StampedWrite { .. } => GroupReply::Changed(false),
             GroupCommand::AdoptConfig(config) => GroupReply::Changed(self.adopt(config)),
             GroupCommand::InstallPiece { shard, config, offset, total, piece } => {
                 GroupReply::Changed(self.install(*shard, *config, *offset, *total, piece))
@@ -45,12 +47,13 @@ impl OwnSessions<ShardKv> for ShardKv {
         seq: u64,
         command: &GroupCommand,
     ) -> ApplyOutcome<GroupReply> {
+        let stamp = command.write_stamp();
         let Some((command, token)) = command.of_client() else {
             // Clients must not send the group's own commands.
             return ApplyOutcome::Refused(GroupReply::Changed(false));
         };
         bug!(self, TokenIgnored => let token = None);
-        self.execute(index, (session, seq), command, token)
+        self.execute(index, (session, seq), command, token, stamp)
     }
 
     fn cached_reply(

@@ -251,10 +251,11 @@ impl StateMachine for ShardKv {
     }
 
     fn admit(command: &GroupCommand) -> Result<CommandInfo, TooLarge> {
+        // `execute` refuses a tick, with a reply.
+        let is_internal = command.write_stamp().is_some();
         if let Some((command, token)) = command.of_client() {
             token.map_or(Ok(()), |token| within(token, MAX_TOKEN))?;
-            // `execute` refuses a tick, with a reply.
-            return Ok(CommandInfo { is_internal: false, ..command.admit()? });
+            return Ok(CommandInfo { is_internal, ..command.admit()? });
         }
         Ok(CommandInfo {
             is_idempotent: matches!(command, GroupCommand::DeleteFrozenCopy { .. }),

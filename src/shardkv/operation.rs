@@ -57,6 +57,13 @@ pub enum GroupCommand {
         stamp: u64,
         ticks: Vec<(ShardId, ClockTick)>,
     },
+    /// A client's command that sets a TTL, as the leader has logged it.
+    StampedWrite {
+        /// The latest time that it can be, in microseconds since 1970.
+        stamp: u64,
+        token: Option<Bytes>,
+        command: kv::KvCommand,
+    },
 }
 
 impl GroupCommand {
@@ -65,6 +72,15 @@ impl GroupCommand {
         match self {
             GroupCommand::Client(command) => Some((command, None)),
             GroupCommand::ClientOnce { token, command } => Some((command, Some(token))),
+            GroupCommand::StampedWrite { token, command, .. } => Some((command, token.as_ref())),
+            _ => None,
+        }
+    }
+
+    /// The stamp that a leader has added to a client's command.
+    pub(super) fn write_stamp(&self) -> Option<u64> {
+        match self {
+            GroupCommand::StampedWrite { stamp, .. } => Some(*stamp),
             _ => None,
         }
     }

@@ -63,8 +63,8 @@ impl ServerConfig for GroupConfig {
         assert!(settings.shards > 0, "a group needs at least one shard");
         assert!(settings.group != GroupId(0), "0 is not a valid group number; numbers start at 1");
         let migration = Migration::new(env.clone(), settings, timing, masters);
-        let reconciler =
-            GroupReconciler { migration, clocks: ShardClocks::new(env.clone(), service) };
+        let clocks = ShardClocks::new(env.clone(), service, raft.noop_on_election);
+        let reconciler = GroupReconciler { migration, clocks };
         ServerParts { raft, options, service, settings, reconciler: Some(Box::new(reconciler)) }
     }
 }

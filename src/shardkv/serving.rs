@@ -49,6 +49,7 @@ impl ShardKv {
         by: (SessionId, u64),
         command: &kv::KvCommand,
         token: Option<&Bytes>,
+        stamp: Option<u64>,
     ) -> ApplyOutcome<GroupReply> {
         let shard = self.shard_of(command.key());
         match command {
@@ -73,6 +74,9 @@ impl ShardKv {
         let events = &mut self.events;
         let outcome = self.owned.change(&shard, |owned| {
             let outcome = owned.apply_once(at, by, limits, command, token);
+            if matches!(outcome, ApplyOutcome::Executed(..)) && command.sets_ttl() {
+                owned.stamp_write(stamp);
+            }
             events.extend(owned.take_events(shard));
             outcome
         });

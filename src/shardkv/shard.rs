@@ -48,6 +48,8 @@ pub struct Shard {
     pub(super) forgotten: Forgotten,
     /// The stamp of the last tick, while some key has a TTL: see `migration/clocks.rs`.
     stamp: Option<u64>,
+    /// The stamp of the last write that has set a TTL, until the next tick.
+    write_stamp: Option<u64>,
     /// The configuration in which the group gained the shard. It names the tables of the shard: a
     /// group can gain a shard again while it still has a frozen copy.
     since: ConfigNum,
@@ -64,6 +66,7 @@ impl Shard {
             receipts: Receipts::default(),
             forgotten: Forgotten::default(),
             stamp: None,
+            write_stamp: None,
             since,
         }
     }
@@ -110,7 +113,10 @@ impl Shard {
             return ApplyOutcome::Expired;
         }
         let executed = Executed { group, reply: self.kv.apply(index, command) };
-        self.stamp.take_if(|_| self.kv.clock_status().is_none());
+        if self.kv.clock_status().is_none() {
+            self.stamp = None;
+            self.write_stamp = None;
+        }
         if let Some(token) = token {
             let evicted = self.receipts.record(token, command, index, &executed);
             evicted
@@ -122,17 +128,24 @@ impl Shard {
         ApplyOutcome::Executed(index, executed)
     }
 
+    /// Records when the last command has set a TTL, if that is known.
+    pub(super) fn stamp_write(&mut self, stamp: Option<u64>) {
+        self.write_stamp = stamp.filter(|_| self.kv.clock_status().is_some());
+    }
+
     /// Advances the clock, if the tick continues it.
     pub(super) fn tick(&mut self, tick: ClockTick, stamp: Option<u64>) {
         if self.kv.tick(tick) {
             self.forgotten.tick(tick.to);
+            self.write_stamp = None;
             self.stamp = stamp.filter(|_| self.kv.clock_status().is_some());
         }
     }
 
     /// `None` if the shard needs no ticks.
     pub(super) fn clock_status(&self) -> Option<ClockStatus> {
-        let of_keys = self.kv.clock_status().map(|it| ClockStatus { stamp: self.stamp, ..it });
+        let stamp = self.stamp.or(self.write_stamp);
+        let of_keys = self.kv.clock_status().map(|it| ClockStatus { stamp, ..it });
         of_keys.or_else(|| self.forgotten.clock_status(self.kv.clock()))
     }
 
@@ -141,9 +154,14 @@ impl Shard {
         self.stamp
     }
 
+    /// The latest wall-clock time at which a TTL that waits for its first tick can have been set.
+    pub(crate) fn write_stamp(&self) -> Option<u64> {
+        self.write_stamp
+    }
+
     /// Whether only a group with stamps can have this shard.
     pub(super) fn needs_stamps(&self) -> bool {
-        self.stamp.is_some() || !self.forgotten.is_empty()
+        self.stamp.is_some() || self.write_stamp.is_some() || !self.forgotten.is_empty()
     }
 
     /// The outcome of a command if it is already decided; `None` if [`Shard::apply_once`] would
@@ -166,7 +184,12 @@ impl Shard {
     /// A digest that is equal for equal shards.
     pub fn digest(&self) -> u64 {
         // Each of these is 0 if the shard has none.
-        let optional = [self.receipts.digest(), self.forgotten.digest(), self.stamp.unwrap_or(0)];
+        let optional = [
+            self.receipts.digest(),
+            self.forgotten.digest(),
+            self.stamp.unwrap_or(0),
+            self.write_stamp.unwrap_or(0),
+        ];
         let required = digest::mix(self.kv.digest(), self.sessions.digest());
         optional.into_iter().fold(required, u64::wrapping_add)
     }
@@ -199,7 +222,7 @@ impl Shard {
         });
         self.kv.save(bytes);
         if self.needs_stamps() {
-            codec::put(bytes, &self.stamp);
+            codec::put(bytes, &(self.stamp, self.write_stamp));
             self.forgotten.save(bytes);
         }
     }
@@ -213,11 +236,11 @@ impl Shard {
         let sessions = Sessions::load(ServiceConfig::default(), &mut saved)?;
         let receipts = Receipts::load(saved)?;
         let kv = Kv::numbered(shard.0, since.0).take(&mut bytes)?;
-        let (stamp, forgotten) = match bytes {
+        let ((stamp, write_stamp), forgotten) = match bytes {
             [] => Default::default(),
             _ => (codec::take(&mut bytes)?, Forgotten::load(&mut bytes)?),
         };
-        let shard = Shard { kv, sessions, receipts, forgotten, stamp, since };
+        let shard = Shard { kv, sessions, receipts, forgotten, stamp, write_stamp, since };
         if bytes.is_empty() { Ok(shard) } else { Err(Malformed) }
     }
 

@@ -50,6 +50,7 @@ const TARGETS: &[Target] = &[
     ("slowness", shardlab::suites::raft, "election-timeout-fixed", 10),
     ("slowness", shardlab::suites::raft, "heartbeat-waits-for-disk", 10),
     ("downtime", shardlab::suites::shardkv, "downtime-not-counted", 10),
+    ("downtime", shardlab::suites::shardkv, "ttl-write-not-stamped", 40),
     ("downtime", shardlab::suites::shardkv, "own-wall-clock-trusted", 40),
 ];
 

@@ -1,5 +1,6 @@
 //! Transactions: operations on the keys of one store that take effect together.
 
+use crate::expiry::Ttl;
 use crate::op_kind::{OpKind, Requirement};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -28,6 +29,14 @@ impl Txn {
     /// True if no operation can change a key. Such a transaction needs no log entry.
     pub fn is_read_only(&self) -> bool {
         self.ops.iter().all(|op| op.kind == OpKind::Read)
+    }
+
+    /// True if an operation can give a key a new time to live.
+    pub fn sets_ttl(&self) -> bool {
+        let sets_ttl = |kind: &OpKind| {
+            matches!(kind, OpKind::Set { ttl: Ttl::Millis(_), .. } | OpKind::Touch(Ttl::Millis(_)))
+        };
+        self.ops.iter().any(|op| sets_ttl(&op.kind))
     }
 
     /// The number that counts against [`MAX_BATCH_OPS`].

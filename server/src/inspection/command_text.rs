@@ -68,7 +68,9 @@ fn names(servers: &[NodeId]) -> String {
 
 fn of_group(command: &GroupCommand) -> String {
     match command {
-        GroupCommand::Client(command) => of_client(command),
+        GroupCommand::Client(command) | GroupCommand::StampedWrite { token: None, command, .. } => {
+            of_client(command)
+        }
         GroupCommand::AdoptConfig(config) => format!("adopt {}", config.num),
         GroupCommand::InstallPiece { shard, config, offset, total, piece } => {
             let end = offset + piece.len() as u64;
@@ -80,7 +82,8 @@ fn of_group(command: &GroupCommand) -> String {
         GroupCommand::ConfirmDeletion { shard, config } => {
             format!("confirm that the old copy of {shard}, which moved in {config}, is deleted")
         }
-        GroupCommand::ClientOnce { token, command } => {
+        GroupCommand::ClientOnce { token, command }
+        | GroupCommand::StampedWrite { token: Some(token), command, .. } => {
             format!("{} with token {}", of_client(command), start(token))
         }
         GroupCommand::EnableStamps => "enable stamps".into(),

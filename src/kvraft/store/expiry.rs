@@ -93,8 +93,8 @@ pub(crate) struct ClockStatus {
     pub clock: u64,
     /// The time by that clock at which the store needs a tick.
     pub due: u64,
-    /// The latest wall-clock time that the last tick can have had, in microseconds since 1970. Only
-    /// shards have stamps.
+    /// The latest wall-clock time at which the clock can have reached its value, in microseconds
+    /// since 1970. Only shards have stamps.
     pub stamp: Option<u64>,
 }
 

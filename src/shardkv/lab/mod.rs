@@ -149,14 +149,16 @@ impl KvSystem for ShardlabShards {
         if group == MASTER {
             return Vec::new();
         }
-        match labgob::decode(bytes) {
-            Ok(LogCommand::Operate { session, seq, command: GroupCommand::Client(command) }) => {
+        let Ok(LogCommand::Operate { session, seq, command }) = labgob::decode(bytes) else {
+            return Vec::new();
+        };
+        match command {
+            GroupCommand::Client(command)
+            | GroupCommand::StampedWrite { token: None, command, .. } => {
                 to_calls([session.0, seq], command, false)
             }
-            Ok(LogCommand::Operate {
-                command: GroupCommand::ClientOnce { token, command },
-                ..
-            }) => {
+            GroupCommand::ClientOnce { token, command }
+            | GroupCommand::StampedWrite { token: Some(token), command, .. } => {
                 // No sequence number is that high.
                 to_calls([digest::of(&(command.key(), token)), u64::MAX], command, true)
             }

@@ -4,23 +4,31 @@
 //! the next owner of the shard, subtracts that stamp from the earliest time that it can be now.
 //! Both bounds come from a majority of the servers, so one wrong clock cannot make a key expire
 //! early.
+//!
+//! A TTL begins at the next tick, and the group may stop before that. So a write that sets a TTL
+//! has a stamp too. A tick that comes much later is split in two: the first part starts the TTL,
+//! and the second one covers the time since the write.
 
 use crate::kvraft::store::ticker::Ticker;
 use crate::raft::Node;
 use crate::rsm::ServiceConfig;
+use crate::rsm::bugs::bug;
 use crate::rsm::wall_clock::{OwnTime, WallTime};
 use crate::shardkv::machine::ShardKv;
 use crate::shardkv::operation::GroupCommand;
 use crate::shardmaster::{ConfigNum, ShardId};
 use futures::FutureExt;
 use futures::future::{BoxFuture, Either, select};
-use kvapi::MAX_TICK;
+use kvapi::{ClockTick, MAX_TICK};
 use labrpc::{Env, Term};
+use std::collections::BTreeMap;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 /// How often a leader asks whether all members run this release by now.
 const UPGRADE_INTERVAL: Duration = Duration::from_secs(1);
+/// For this many microseconds, a reading of the clocks also serves to stamp writes.
+const READING_LIFETIME: u64 = 1_000_000;
 
 /// The part of the reconciler that proposes ticks.
 pub(in crate::shardkv) struct ShardClocks {
@@ -29,17 +37,26 @@ pub(in crate::shardkv) struct ShardClocks {
     ticker: Ticker<ShardId>,
     /// This server's term if it is the leader.
     term: Option<Term>,
-    /// Reads the clocks for the tick that is due.
+    /// Reads the clocks for the tick that is due, or for a write.
     reading: Option<BoxFuture<'static, Option<WallTime>>>,
-    /// What the latest tick was stamped with.
+    /// The result of the latest reading, and when it has ended.
     time: Option<WallTime>,
+    read_at: Option<OwnTime>,
+    /// Whether a write waits for a reading.
+    is_time_wanted: bool,
+    /// Whether each term begins with a no-op. Otherwise a leader cannot know the stamps of all the
+    /// writes in its log, so writes get none.
+    has_noops: bool,
+    /// The latest stamp that this server has given to a write, and when. The write may not be
+    /// applied yet.
+    write_stamps: BTreeMap<ShardId, (u64, OwnTime)>,
     /// Completes when the group can have stamps.
     upgrade: Option<BoxFuture<'static, ()>>,
     is_upgrade_proposed: bool,
 }
 
 impl ShardClocks {
-    pub(crate) fn new(env: Env, config: ServiceConfig) -> ShardClocks {
+    pub(crate) fn new(env: Env, config: ServiceConfig, has_noops: bool) -> ShardClocks {
         ShardClocks {
             ticker: Ticker::new(env.clone(), config),
             env,
@@ -47,6 +64,10 @@ impl ShardClocks {
             term: None,
             reading: None,
             time: None,
+            read_at: None,
+            is_time_wanted: false,
+            has_noops,
+            write_stamps: BTreeMap::new(),
             upgrade: None,
             is_upgrade_proposed: false,
         }
@@ -66,6 +87,7 @@ impl ShardClocks {
     ) -> Vec<GroupCommand> {
         if std::mem::replace(&mut self.term, leader_term) != leader_term {
             self.reading = None;
+            self.is_time_wanted = false;
             self.upgrade = None;
             self.is_upgrade_proposed = false;
         }
@@ -77,31 +99,86 @@ impl ShardClocks {
         }
         let clocks = machine.clocks();
         let is_due = self.ticker.poll_due(context, &clocks, leader_term, in_log);
-        if !is_due {
+        if !is_due && !self.is_time_wanted {
             self.reading = None;
         } else if !machine.has_stamps() {
             let ticks = self.ticker.tick(&clocks, None);
             commands.extend((!ticks.is_empty()).then_some(GroupCommand::Ticks(ticks)));
-        } else if let Poll::Ready(time) = self.poll_time(context) {
-            self.time = time;
-            let ticks = self.ticker.tick(&clocks, time);
-            commands.extend((!ticks.is_empty()).then(|| match time {
-                Some(time) => GroupCommand::StampedTicks { stamp: time.latest, ticks },
+        } else if self.poll_time(context).is_ready() && is_due {
+            let ticks = self.ticker.tick(&clocks, self.time);
+            commands.extend((!ticks.is_empty()).then(|| match self.time {
+                Some(time) => GroupCommand::StampedTicks {
+                    stamp: time.latest,
+                    ticks: self.split_at_writes(machine, ticks, time),
+                },
                 None => GroupCommand::Ticks(ticks),
             }));
         }
         commands
     }
 
-    fn poll_time(&mut self, context: &mut Context<'_>) -> Poll<Option<WallTime>> {
-        let Some(node) = &self.node else { return Poll::Ready(None) };
+    fn split_at_writes(
+        &self,
+        machine: &ShardKv,
+        ticks: Vec<(ShardId, ClockTick)>,
+        time: WallTime,
+    ) -> Vec<(ShardId, ClockTick)> {
+        let mut parts = Vec::with_capacity(ticks.len());
+        for (shard, ClockTick { mut from, to }) in ticks {
+            let applied = machine.shard(shard).and_then(|it| it.write_stamp());
+            let mut since_write = applied.map_or(0, |stamp| time.earliest.saturating_sub(stamp));
+            if let Some(&(stamp, at)) = self.write_stamps.get(&shard) {
+                // The stamp is too early if this server's clocks have stood still before the write.
+                let (_, by_own_clocks) = time.at.since(at);
+                since_write =
+                    since_write.min(time.earliest.saturating_sub(stamp)).min(by_own_clocks);
+            }
+            let start = to.saturating_sub(since_write).max(from + 1);
+            if since_write > MAX_TICK.as_micros() as u64 && start < to {
+                parts.push((shard, ClockTick { from, to: start }));
+                from = start;
+            }
+            parts.push((shard, ClockTick { from, to }));
+        }
+        parts
+    }
+
+    /// See [`crate::rsm::Reconciler::prepare`].
+    pub(crate) fn stamp_write(
+        &mut self,
+        machine: &ShardKv,
+        command: &GroupCommand,
+    ) -> Poll<Option<GroupCommand>> {
+        let needs_stamp = self.has_noops && machine.has_stamps();
+        let write = command.of_client().filter(|(command, _)| needs_stamp && command.sets_ttl());
+        let Some((command, token)) = write else { return Poll::Ready(None) };
+        bug!(in self.env.tuning(), TtlWriteNotStamped => return Poll::Ready(None));
+        let now = OwnTime::now(&self.env);
+        // In a slow group, each reading is old by the time that its tick lets writes proceed.
+        let is_fresh = self.read_at.is_some_and(|at| now.since(at).1 <= READING_LIFETIME)
+            || machine.clock_statuses().any(|(shard, _)| self.ticker.has_just_ticked(shard, now));
+        if !is_fresh {
+            self.is_time_wanted = self.node.as_ref().is_some_and(|node| node.state().1);
+            return Poll::Pending;
+        }
+        let stamp = self.time.map_or(u64::MAX, |time| time.at(now).latest);
+        self.write_stamps.insert(machine.shard_of(command.key()), (stamp, now));
+        let token = token.cloned();
+        Poll::Ready(Some(GroupCommand::StampedWrite { stamp, token, command: command.clone() }))
+    }
+
+    /// Completes when `self.time` is new.
+    fn poll_time(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        let Some(node) = &self.node else { return Poll::Ready(()) };
         let reading = self.reading.get_or_insert_with(|| {
             let voters = node.membership().1.voters.to_vec();
             WallTime::of_majority(self.env.clone(), voters).boxed()
         });
-        let time = std::task::ready!(reading.poll_unpin(context));
+        self.time = std::task::ready!(reading.poll_unpin(context));
+        self.read_at = Some(OwnTime::now(&self.env));
         self.reading = None;
-        Poll::Ready(time)
+        self.is_time_wanted = false;
+        Poll::Ready(())
     }
 
     /// Returns whether to enable stamps now. A server of the previous release would halt at that
@@ -139,22 +216,32 @@ impl ShardClocks {
         self.ticker.skip_delay();
     }
 
-    /// A key that was written while a tick waited gets its deadline from that tick.
+    /// A key that was written while a tick waited gets its deadline from that tick. So the tick
+    /// needs a later stamp, and must not be split.
     pub(crate) fn renew(&self, command: &mut GroupCommand) {
-        if let (GroupCommand::StampedTicks { stamp, .. }, Some(time)) = (command, self.time) {
-            *stamp = time.at(OwnTime::now(&self.env)).latest;
-        }
+        let GroupCommand::StampedTicks { stamp, ticks } = command else { return };
+        *stamp = self.time.map_or(u64::MAX, |time| time.at(OwnTime::now(&self.env)).latest);
+        ticks.dedup_by(|(shard, second), (previous, first)| {
+            if shard == previous {
+                first.to = second.to;
+            }
+            shard == previous
+        });
     }
 
-    /// Whether a key is overdue by this server's own clock, and no fresh tick contradicts that.
+    /// Whether a write waits for a reading, or a key is overdue and no fresh tick contradicts that.
     pub(crate) fn is_behind(&self, machine: &ShardKv) -> bool {
+        if self.is_time_wanted {
+            return true;
+        }
         let mut stamped = machine.clock_statuses().filter_map(|(shard, status)| {
             Some((shard, status.stamp?.saturating_add(status.due.saturating_sub(status.clock))))
         });
         let mut now = None;
         stamped.any(|(shard, due)| {
             let now = *now.get_or_insert_with(|| OwnTime::now(&self.env));
-            now.wall > due.saturating_add(MAX_TICK.as_micros() as u64)
+            let by_majority = self.time.map_or(0, |time| time.at(now).earliest);
+            now.wall.max(by_majority) > due.saturating_add(MAX_TICK.as_micros() as u64)
                 && !self.ticker.has_just_ticked(shard, now)
         })
     }

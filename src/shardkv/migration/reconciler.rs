@@ -7,7 +7,7 @@ use crate::rsm::Reconciler;
 use crate::shardkv::machine::ShardKv;
 use crate::shardkv::operation::GroupCommand;
 use labrpc::Term;
-use std::task::Context;
+use std::task::{Context, Poll};
 
 /// The reconciler of a group.
 pub(in crate::shardkv) struct GroupReconciler {
@@ -35,6 +35,10 @@ impl Reconciler<ShardKv> for GroupReconciler {
 
     fn renew(&mut self, command: &mut GroupCommand) {
         self.clocks.renew(command);
+    }
+
+    fn prepare(&mut self, machine: &ShardKv, command: &GroupCommand) -> Poll<Option<GroupCommand>> {
+        self.clocks.stamp_write(machine, command)
     }
 
     fn attach(&mut self, node: &Node) {

@@ -1,7 +1,9 @@
 //! What a group adds to transactions and expiry: the borders of its shards.
 
 use super::machine::{Group, key};
+use crate::kvraft::StoredKey;
 use crate::kvraft::operation::KvCommand;
+use crate::operations::SavedKey;
 use crate::rsm::machine::StateMachine;
 use crate::rsm::sessions::ApplyOutcome;
 use crate::shardkv::machine::ShardKv;
@@ -59,4 +61,24 @@ fn only_owned_shards_with_a_time_to_live_need_ticks() {
         let clocks: Vec<_> = state.clocks().iter().map(|(shard, it)| (shard.0, it.due)).collect();
         assert_eq!(clocks, [(1, 5_009)]);
     }
+}
+
+#[test]
+fn the_stamp_of_a_write_survives_a_snapshot_and_ends_with_the_next_tick() {
+    let mut group = owner_of_all_shards();
+    group.apply(&GroupCommand::EnableStamps);
+    let command = KvCommand::Batch(vec![set(1)]);
+    let write = GroupCommand::StampedWrite { stamp: 70, token: None, command };
+    assert!(ShardKv::admit(&write).unwrap().is_internal, "a client must not choose a stamp");
+    group.apply_once(1, 1, &write);
+    let stamps = |state: &ShardKv| {
+        (state.clocks()[0].1.stamp, state.shard(ShardId(1)).unwrap().write_stamp())
+    };
+    let restored = ShardKv::restore(&group.settings, &group.state.snapshot()).unwrap();
+    assert_eq!([stamps(&group.state), stamps(&restored)], [(Some(70), Some(70)); 2]);
+    let stored = StoredKey { value: "1".into(), flags: 0, ttl_millis: Some(5), is_running: false };
+    let saved = SavedKey::new(key(1).into(), stored, restored.shard(ShardId(1)).unwrap(), None);
+    assert_eq!(saved.as_of, Some(70), "a recovery counts from the write");
+    group.apply(&GroupCommand::StampedTicks { stamp: 90, ticks: vec![(ShardId(1), TICK)] });
+    assert_eq!(stamps(&group.state), (Some(90), None));
 }

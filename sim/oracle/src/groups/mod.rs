@@ -253,7 +253,7 @@ impl Oracles {
         let place = group.log_position(index);
         let result = replies.operation_executed(event_at(stamp), place, entry);
         if let Some(point) = replies.point_of_write(place) {
-            self.expiry.executed(point, &entry.call);
+            self.expiry.executed(stamp.at, point, &entry.call);
             let (store, _) = point;
             if !replies.stores()[&store].reference.expiring().is_empty() {
                 self.expiry.needs_ticks(store);

@@ -53,13 +53,11 @@ impl Oracles {
                 marks.hit(Mark::KeyExpiredAfterMove);
             }
         }
-        let expiring = replies.stores()[&id].reference.expiring();
-        self.expiry.start(self.stamp.at, id, expiring.values());
-        let has_more = !expiring.is_empty();
+        let has_more = !replies.stores()[&id].reference.expiring().is_empty();
         if !has_more && expired.is_empty() {
             marks.hit(Mark::TickAfterRemoval);
         }
-        let detail = self.expiry.ticked(self.stamp.at, id, &expired, has_more).err()?;
+        let detail = self.expiry.ticked(self.stamp.at, (id, at), &expired, has_more).err()?;
         Some(Violation::of(&expiry::INFO, detail, self.stamp))
     }
 

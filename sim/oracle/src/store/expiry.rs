@@ -13,7 +13,6 @@ use super::reference_map::{StorePoint, TimeToLive};
 use super::reference_store::{Store, StoreId};
 use crate::ghost::CheckResult;
 use history::{Call, Key, MAX_TICK, quoted};
-use kvapi::{OpKind, Ttl, TxnOp};
 use labrpc::Time;
 use labrpc::sim::TRUE_RATE;
 use sim_model::checks::{CheckInfo, Needs, When};
@@ -89,10 +88,11 @@ pub struct ExpiryBounds {
     open: Vec<(u32, Call, Time)>,
     /// For each entry that set a time to live: the earliest time at which its operation began.
     began: BTreeMap<(StoreId, StorePoint), Time>,
-    needless_ticks: BTreeMap<StoreId, u32>,
+    /// How many entries in a row had needless ticks, and the last of them.
+    needless_ticks: BTreeMap<StoreId, (u32, Option<StorePoint>)>,
     /// When the first restore began. It sets TTLs without a client.
     pub first_restore: Option<Time>,
-    /// For each entry that set a time to live: when the next tick was applied.
+    /// For each entry that set a time to live: when it was first applied.
     started: BTreeMap<(StoreId, StorePoint), Time>,
     /// When each client invoked its current operation.
     invoked: BTreeMap<u32, Time>,
@@ -126,13 +126,7 @@ impl ExpiryBounds {
 
     pub fn invoked(&mut self, now: Time, client: u32, call: &Call) {
         self.invoked.insert(client, now);
-        let sets_ttl = |op: &TxnOp| {
-            matches!(
-                op.kind,
-                OpKind::Set { ttl: Ttl::Millis(_), .. } | OpKind::Touch(Ttl::Millis(_))
-            )
-        };
-        if matches!(call, Call::Txn(txn) if txn.ops.iter().any(sets_ttl)) {
+        if matches!(call, Call::Txn(txn) if txn.sets_ttl()) {
             self.open.push((client, call.clone(), now));
         }
     }
@@ -145,26 +139,17 @@ impl ExpiryBounds {
 
     /// Records that an entry executes an operation. If several open operations are equal, assumes
     /// the earliest.
-    pub fn executed(&mut self, point: (StoreId, StorePoint), call: &Call) {
+    pub fn executed(&mut self, now: Time, point: (StoreId, StorePoint), call: &Call) {
         let invoked = self.open.iter().find(|(_, open, _)| open == call).map(|(.., at)| *at);
         if let Some(invoked) = invoked.or(self.first_restore) {
             self.began.insert(point, invoked);
+            self.started.insert(point, now);
         }
     }
 
     /// Records that some key of a store has a time to live after an operation.
     pub fn needs_ticks(&mut self, store: StoreId) {
         self.needless_ticks.remove(&store);
-    }
-
-    /// Records that these times to live run, because their store has applied a tick.
-    pub fn start<'a>(
-        &mut self,
-        now: Time,
-        store: StoreId,
-        all: impl Iterator<Item = &'a TimeToLive>,
-    ) {
-        all.for_each(|ttl| _ = self.started.entry((store, ttl.origin)).or_insert(now));
     }
 
     /// Checks that a client's operation has not met a key whose time was over when it began.
@@ -193,12 +178,14 @@ impl ExpiryBounds {
     pub fn ticked(
         &mut self,
         now: Time,
-        store: StoreId,
+        (store, at): (StoreId, StorePoint),
         expired: &[(Key, TimeToLive)],
         has_more: bool,
     ) -> CheckResult {
-        let needless = self.needless_ticks.entry(store).or_default();
-        *needless = if has_more || !expired.is_empty() { 0 } else { *needless + 1 };
+        let (needless, last) = self.needless_ticks.entry(store).or_default();
+        // A tick may come in two parts, which share an entry.
+        let is_new = last.replace(at) != Some(at);
+        *needless = if has_more || !expired.is_empty() { 0 } else { *needless + u32::from(is_new) };
         if *needless > MAX_NEEDLESS_TICKS {
             return Err(format!("{store} gets {needless} ticks, but no key has a time to live"));
         }
@@ -243,12 +230,17 @@ impl ExpiryBounds {
 mod tests {
     use super::*;
     use crate::store::reference_map::ReferenceMap;
-    use kvapi::ClockTick;
+    use kvapi::{ClockTick, OpKind, Ttl, TxnOp};
+    use labrpc::Index;
 
     const STORE: StoreId = StoreId::Group(1);
 
     fn ms(millis: u64) -> Time {
         Time::from_nanos(millis * 1_000_000)
+    }
+
+    fn entry(index: u64) -> (StoreId, StorePoint) {
+        (STORE, StorePoint { tenure: 0, index: Index(index) })
     }
 
     /// At 500 ms, a client gives a key a second to live. The key expires at `millis`.
@@ -260,11 +252,11 @@ mod tests {
         let mut reference = ReferenceMap::default();
         bounds.invoked(ms(500), 1, &call);
         reference.execute(at, &call);
-        bounds.executed((STORE, at), &call);
+        bounds.executed(ms(500), (STORE, at), &call);
         faults(&mut bounds);
         reference.tick(at, ClockTick { from: 0, to: 1 });
         let expired = reference.tick(at, ClockTick { from: 1, to: 1_000_001 }).unwrap();
-        bounds.ticked(ms(millis), STORE, &expired, false)
+        bounds.ticked(ms(millis), (STORE, at), &expired, false)
     }
 
     #[test]
@@ -285,20 +277,20 @@ mod tests {
     #[test]
     fn a_store_without_a_time_to_live_must_become_quiet() {
         let mut bounds = ExpiryBounds::default();
-        let mut tick = |has_more| bounds.ticked(ms(0), STORE, &[], has_more);
-        assert_eq!((0..100).try_for_each(|_| tick(true)), Ok(()));
-        assert_eq!((0..MAX_NEEDLESS_TICKS).try_for_each(|_| tick(false)), Ok(()));
-        assert!(tick(false).is_err());
+        let mut tick = |index, has_more| bounds.ticked(ms(0), entry(index), &[], has_more);
+        assert_eq!((0..100).try_for_each(|index| tick(index, true)), Ok(()));
+        assert_eq!([tick(100, false), tick(100, false)], [Ok(()), Ok(())], "two parts");
+        assert!(tick(101, false).is_err());
     }
 
     #[test]
     fn each_removal_of_the_last_time_to_live_excuses_one_tick() {
         let mut bounds = ExpiryBounds::default();
-        for _ in 0..10 {
+        for index in 0..10 {
             bounds.needs_ticks(STORE);
-            assert_eq!(bounds.ticked(ms(0), STORE, &[], false), Ok(()));
+            assert_eq!(bounds.ticked(ms(0), entry(index), &[], false), Ok(()));
         }
         bounds.needs_ticks(StoreId::Group(2));
-        assert!(bounds.ticked(ms(0), STORE, &[], false).is_err());
+        assert!(bounds.ticked(ms(0), entry(10), &[], false).is_err());
     }
 }

@@ -34,7 +34,15 @@ fn install(builder: &mut PlanBuilder, plan: &mut Plan, duration: SimDuration) {
     };
     let sets = (0..20).map(set).collect();
     let gets = (0..100).map(|nth| op(100, PlannedOp::get(&format!("t{}", nth % KEYS)))).collect();
-    plan.clients.extend([sets, gets].map(|ops| Client { ops, ..idle_client(Selector::All) }));
+    // An outage often falls between one of these writes and its first tick. The second read begins
+    // after the outage even if the first one does not.
+    let renewal = |nth: u64| {
+        let set = PlannedOp::set("lease", &format!("l{nth};"), PlannedTtl::millis(500));
+        [op(10, set), op(10, PlannedOp::get("lease")), op(10, PlannedOp::get("lease"))]
+    };
+    let renewals = (0..100).flat_map(renewal).collect();
+    plan.clients
+        .extend([sets, gets, renewals].map(|ops| Client { ops, ..idle_client(Selector::All) }));
     let has_wrong_clock = rng.chance(400_000);
     if has_wrong_clock {
         plan.set(settings::WALL_CLOCK_STEPS.name, rng.in_range(1..=2));
