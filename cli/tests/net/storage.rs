@@ -147,22 +147,17 @@ fn a_node_with_a_budget_keeps_its_data_in_one_heap() {
 fn a_node_that_switches_to_the_disk_engine_does_not_load_its_snapshot() {
     let mut sandbox = Sandbox::new("convert-large");
     let up = sandbox.start_cluster(&args("cluster up --groups 1 --replicas 1 --dir data"), "up");
-    let write = |keys: u64| {
-        let load = "--value-size 100000 --clients 4 --rate 10 --warm-up 0s --for 100ms";
-        run(&sandbox, &format!("bench --dir data --keys {keys} {load}"));
-    };
+    let load = "--value-size 100000 --clients 4 --rate 10 --warm-up 0s --for 100ms";
+    run(&sandbox, &format!("bench --dir data --keys 1500 {load}"));
     let size = |prefix: &str| {
         let files = fs::read_dir(sandbox.root.join("data/g1-1/disk")).unwrap().flatten();
         let files = files.filter(|file| file.file_name().to_string_lossy().starts_with(prefix));
         files.filter_map(|file| file.metadata().ok()).map(|it| it.len() >> 20).sum::<u64>()
     };
-    write(1_500);
-    // A node does read its whole log.
+    // A node does read its whole log, and a backup makes it take a snapshot.
+    run(&sandbox, "cluster backup saved --dir data");
     wait_until("a snapshot has replaced most of the log", || {
-        (size("snap-") > 130 && size("log-") < 30).then_some(()).or_else(|| {
-            write(100);
-            None
-        })
+        (size("snap-") > 130 && size("log-") < 30).then_some(())
     });
     sandbox.stop(up, "-TERM");
     sandbox.start_cluster(&args("cluster up --memory 64MiB --dir data"), "up");

@@ -13,6 +13,7 @@ use super::reference_map::{StorePoint, TimeToLive};
 use super::reference_store::{Store, StoreId};
 use crate::ghost::CheckResult;
 use history::{Call, Key, MAX_TICK, quoted};
+use kvapi::{OpKind, Ttl, TxnOp};
 use labrpc::Time;
 use labrpc::sim::TRUE_RATE;
 use sim_model::checks::{CheckInfo, Needs, When};
@@ -126,7 +127,13 @@ impl ExpiryBounds {
 
     pub fn invoked(&mut self, now: Time, client: u32, call: &Call) {
         self.invoked.insert(client, now);
-        if matches!(call, Call::Txn(txn) if txn.sets_ttl()) {
+        let gives_ttl = |op: &TxnOp| {
+            matches!(
+                op.kind,
+                OpKind::Set { ttl: Ttl::Millis(_), .. } | OpKind::Touch(Ttl::Millis(_))
+            )
+        };
+        if matches!(call, Call::Txn(txn) if txn.ops.iter().any(gives_ttl)) {
             self.open.push((client, call.clone(), now));
         }
     }
@@ -230,7 +237,7 @@ impl ExpiryBounds {
 mod tests {
     use super::*;
     use crate::store::reference_map::ReferenceMap;
-    use kvapi::{ClockTick, OpKind, Ttl, TxnOp};
+    use kvapi::ClockTick;
     use labrpc::Index;
 
     const STORE: StoreId = StoreId::Group(1);
