@@ -1,8 +1,10 @@
 //! What a group adds to transactions and expiry: the borders of its shards.
 
 use super::machine::{Group, key};
+// tidy: allow(imports): its module is private.
 use crate::kvraft::StoredKey;
 use crate::kvraft::operation::KvCommand;
+// tidy: allow(imports): its module is private.
 use crate::operations::SavedKey;
 use crate::rsm::machine::StateMachine;
 use crate::rsm::sessions::ApplyOutcome;
@@ -77,6 +79,7 @@ fn the_stamp_of_a_write_survives_a_snapshot_and_ends_with_the_next_tick() {
     let restored = ShardKv::restore(&group.settings, &group.state.snapshot()).unwrap();
     assert_eq!([stamps(&group.state), stamps(&restored)], [(Some(70), Some(70)); 2]);
     let stored = StoredKey { value: "1".into(), flags: 0, ttl_millis: Some(5), is_running: false };
+    // tidy: allow(imports): its module is private.
     let saved = SavedKey::new(key(1).into(), stored, restored.shard(ShardId(1)).unwrap(), None);
     assert_eq!(saved.as_of, Some(70), "a recovery counts from the write");
     group.apply(&GroupCommand::StampedTicks { stamp: 90, ticks: vec![(ShardId(1), TICK)] });
