@@ -16,12 +16,12 @@ crate::bug_macros::bugs! {
         difficulty: (Easy, because "the request must arrive in pieces"),
         rule: "a request means the same however its bytes are split",
     }
-    /// A command with keys in several shards returns its results in the order of the shards.
-    SplitResultsByShard = "split-results-by-shard" {
+    /// A connection submits each command of a pipeline before the earlier ones have their results.
+    PipelineSubmittedAtOnce = "pipeline-submitted-at-once" {
         suite: "shardkv",
         layer: Service,
-        difficulty: (Medium, because "the keys must have different shards and values"),
-        rule: "the results of a command have the order of its keys",
+        difficulty: (Easy, because "two commands with keys must arrive together"),
+        rule: "the commands of a connection take effect in their order",
     }
     /// A `WATCH` replaces the keys of earlier ones, so `EXEC` misses their changes.
     WatchForgetsEarlierKeys = "watch-forgets-earlier-keys" {
@@ -63,6 +63,6 @@ crate::bug_macros::bugs! {
         suite: "shardkv",
         layer: Service,
         difficulty: (Medium, because "a batch must write a key and then read it"),
-        rule: "the transactions of a pipeline take effect in their order in each shard",
+        rule: "the transactions of a pipeline take effect in their order",
     }
 }

@@ -10,6 +10,7 @@ use sim::scenario::Origin;
 use sim::testing::execute_plan;
 use sim_model::kit::bounds::BoundSteps;
 use sim_model::kit::dsl::ScriptSteps;
+use std::iter;
 
 /// The check that fails if one client sends a pipeline 8 times, in different pieces.
 fn failed_check(via: &str, steps: &Value, bug: Option<&str>) -> Option<String> {
@@ -25,7 +26,7 @@ fn failed_check(via: &str, steps: &Value, bug: Option<&str>) -> Option<String> {
     report.violation().map(|violation| violation.check.to_string())
 }
 
-/// `a` is in a later shard than `b`.
+/// `a` and `b` are in different shards.
 #[test]
 fn a_pipeline_passes_unless_its_bug_is_planted() {
     let set = |key| json!({ "key": key, "do": { "set": { "value": key } } });
@@ -38,10 +39,13 @@ fn a_pipeline_passes_unless_its_bug_is_planted() {
     for (bug, steps) in [
         ("reply-overtakes-pipeline", json!([put, { "echo": "e" }])),
         ("partial-request-forgotten", json!([put])),
-        ("split-results-by-shard", json!([put, { "mget": ["a", "b"] }])),
+        ("pipeline-submitted-at-once", json!([put, { "mget": ["a", "b"] }])),
         ("watch-forgets-earlier-keys", json!([watch(&["a"]), put, watch(&["{a}x"]), exec])),
         ("discard-keeps-watch", json!([watch(&["a"]), { "discard": [set("a")] }, put, exec])),
-        ("failed-watch-ignored", json!([watch(&["a", "b"]), exec])),
+        (
+            "failed-watch-ignored",
+            Value::from_iter(iter::repeat_n(watch(&["a", "b"]), 9).chain([exec])),
+        ),
         ("scan-ends-without-match", json!([fill, scan])),
         ("memcached-replies-reversed", json!([put, get])),
         ("batch-reads-old-state", json!([add, get])),

@@ -5,21 +5,41 @@ use futures::future::BoxFuture;
 use kvapi::{Txn, TxnReply};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The result of [`Backend::submit`].
-pub type TxnFuture = BoxFuture<'static, Result<TxnReply, BackendError>>;
+/// What has become of one transaction.
+pub type TxnResult = Result<TxnReply, BackendError>;
+
+/// The result of [`Backend::execute`].
+pub type BatchFuture<'a> = BoxFuture<'a, BatchOutcome>;
+
+/// What has become of a batch.
+pub struct BatchOutcome {
+    /// The results of the first transactions, at least one.
+    pub results: Vec<TxnResult>,
+    /// The other transactions. They have not been executed, so the caller can submit them again.
+    pub rest: Vec<Txn>,
+    /// The backend counts the memory of the results until this is dropped.
+    pub reservation: Option<Box<dyn Send>>,
+}
+
+impl BatchOutcome {
+    /// The outcome of `batch` if its first transactions have these results.
+    pub fn new(mut batch: Vec<Txn>, results: Vec<TxnResult>) -> BatchOutcome {
+        batch.drain(..results.len());
+        BatchOutcome { results, rest: batch, reservation: None }
+    }
+}
 
 /// A key/value store, as seen from one node.
 pub trait Backend: Sync {
     /// The number of shards: see [`kvapi::shard_of_slot`].
     fn shards(&self) -> u32;
 
-    /// Queues a transaction at once. It has at least one key, all its keys are in one shard, and it
-    /// is executed at most once.
+    /// Executes the first transactions of a batch in order, each atomically and at most once.
     ///
-    /// The transactions of one shard take effect in the order of these calls. So a connection can
-    /// submit a pipeline of commands before it waits for the first result. Transactions of
-    /// different shards may take effect in any order.
-    fn submit(&self, txn: Txn) -> TxnFuture;
+    /// The batch is not empty, and is within the limits of [`kvapi`]. Each transaction has at least
+    /// one key, and the keys may be in any shards. Batches that are in progress at the same time
+    /// take effect in any order.
+    fn execute(&self, batch: Vec<Txn>) -> BatchFuture<'_>;
 
     /// Whether a simulation plants the bug with this name.
     fn plants(&self, _bug: &str) -> bool {
@@ -85,6 +105,9 @@ pub enum BackendError {
     /// The request has no effect and never will. Contains the reason, in one line.
     #[error("not executed: {0}")]
     NotExecuted(String),
+    /// Like [`BackendError::NotExecuted`], but a retry would fail in the same way.
+    #[error("not executed: {0}")]
+    Refused(String),
     /// The connection must report this error and end: the write could overtake later commands.
     #[error("outcome unknown: the command may have been executed, or may be executed later")]
     Unknown,

@@ -5,15 +5,18 @@
 //! clients and runs in the simulator.
 //!
 //! A command is at most one transaction for each key. No command reads a value and then writes what
-//! it has computed from that value, and no command is ever sent twice.
+//! it has computed from that value, and no command is ever executed twice.
 
 mod backend;
 mod bugs;
+mod flush;
 pub mod memcached;
 pub mod redis;
+mod window;
 
 pub use backend::{
-    Availability, Backend, BackendError, ClusterHealth, Endpoint, Permission, ShardOwner, TxnFuture,
+    Availability, Backend, BackendError, BatchFuture, BatchOutcome, ClusterHealth, Endpoint,
+    Permission, ShardOwner, TxnResult,
 };
 
 use bytes::BytesMut;

@@ -7,7 +7,7 @@
 use shardlab::shardkv::Clerk;
 use shardlab::shardmaster::{GroupId, ShardConfig, ShardId, shard_of};
 use std::ops::{Deref, DerefMut};
-use std::sync::{Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 /// Default number of idle clerks to keep for writes. Each has a session in every shard that it has
 /// written to.
@@ -35,14 +35,14 @@ struct Idle {
     readers: Vec<Box<Clerk>>,
     writers: Vec<Box<Clerk>>,
     /// The latest configuration that any of the clerks knew when it became idle.
-    config: Option<ShardConfig>,
+    config: Option<Arc<ShardConfig>>,
 }
 
 impl Idle {
     fn learn_from(&mut self, clerk: &Clerk) {
         let known = self.config.as_ref().map(|config| config.num);
         if let Some(config) = clerk.config().filter(|config| Some(config.num) > known) {
-            self.config = Some(config.clone());
+            self.config = Some(Arc::new(config.clone()));
         }
     }
 }
@@ -70,6 +70,11 @@ impl Clerks {
     /// Notes the configuration of a clerk that never becomes idle.
     pub fn learn_from(&self, clerk: &Clerk) {
         self.lock().learn_from(clerk);
+    }
+
+    /// The latest configuration that any clerk has seen.
+    pub fn config(&self) -> Option<Arc<ShardConfig>> {
+        self.lock().config.clone()
     }
 
     /// The shard of a key and its owner in the latest known configuration.

@@ -40,6 +40,7 @@ pub use handover::{HandoverGoal, PendingHandover};
 pub(crate) use incarnation::Incarnation;
 pub use read::ReadResult;
 pub use shardlab::rsm::Consistency;
+pub(crate) use shardlab::shardkv::Clerk;
 pub use watch::{InvalidCursor, Watch, WatchCursor, WatchError, WatchEvent};
 
 use crate::cluster::config::NodeRole;

@@ -6,13 +6,13 @@ use bytes::Bytes;
 use kvapi::{OpKind, OpResult, OpStatus, Ttl, Txn, TxnOp, TxnReply};
 use shardlab::rsm::Failure;
 use shardlab::shardkv::Clerk;
-use shardlab::shardmaster::GroupId;
+use shardlab::shardmaster::ShardConfig;
+use std::sync::Arc;
 use std::time::Duration;
 
 impl Client {
-    /// Executes operations on the keys of one shard at one instant. Keys with the same hash tag,
-    /// such as `{user}.name` and `{user}.mail`, are in the same shard. As in [`Client::cas`], an
-    /// entity tag may stand for a version.
+    /// Executes operations at one instant, whichever shards and groups have their keys. As in
+    /// [`Client::cas`], an entity tag may stand for a version.
     ///
     /// # Errors
     /// [`ClientError::Write`], [`ClientError::NoOwner`] or [`ClientError::TooLarge`].
@@ -20,8 +20,11 @@ impl Client {
     pub async fn transact(&self, mut txn: Txn) -> Result<TxnReply, ClientError> {
         self.resolve_entity_tags(&mut txn).await?;
         let purpose = if txn.is_read_only() { Purpose::Read } else { Purpose::Write };
-        let (_, mut replies) = self.transact_with(&mut self.take_clerk(purpose), vec![txn]).await?;
-        replies.pop().ok_or(Failure::Unknown.into())
+        let outcome = self.take_clerk(purpose).transact(vec![txn]).await;
+        match outcome {
+            Ok((_, mut replies)) => replies.pop().ok_or(Failure::Unknown.into()),
+            Err(failure) => Err(self.transaction_error(failure, purpose).await),
+        }
     }
 
     /// Adds to a signed 64-bit counter, and returns its new value. An absent key counts as 0.
@@ -61,30 +64,43 @@ impl Client {
         }
     }
 
-    /// Creates a clerk for [`Client::transact_with`]. All its writes use one session.
+    /// Creates a clerk for [`Client::try_transact_with`]. All its writes use one session.
     pub(crate) fn create_clerk(&self) -> Clerk {
         Clerk::new(self.host.env(), self.masters.clone(), self.retry_policy)
     }
 
-    /// Executes a batch, or its start: see [`Clerk::transact`]. Also returns the executing group.
-    pub(crate) async fn transact_with(
+    /// Executes a batch or a prefix of it, or returns `None` if it is blocked: see
+    /// [`Clerk::try_transact`].
+    pub(crate) async fn try_transact_with(
         &self,
         clerk: &mut Clerk,
         batch: Vec<Txn>,
-    ) -> Result<(GroupId, Vec<TxnReply>), ClientError> {
+    ) -> Result<Option<Vec<TxnReply>>, ClientError> {
         self.update_servers(clerk);
         let is_read_only = batch.iter().all(Txn::is_read_only);
-        let outcome = clerk.transact(batch).await;
+        let purpose = if is_read_only { Purpose::Read } else { Purpose::Write };
+        let outcome = clerk.transact(batch).await.map(Some);
         self.clerks.learn_from(clerk);
         match outcome {
-            Ok((position, replies)) => Ok((position.group, replies)),
-            Err(Failure::TooLarge(refused)) => Err(refused.into()),
-            Err(failure @ (Failure::Unknown | Failure::Unavailable)) if is_read_only => {
-                Err(self.read_error(failure).await)
-            }
-            Err(Failure::Unavailable) if self.has_no_groups().await => Err(ClientError::NoOwner),
-            Err(failure) => Err(failure.into()),
+            Ok(executed) => Ok(executed.map(|(_, replies)| replies)),
+            Err(failure) => Err(self.transaction_error(failure, purpose).await),
         }
+    }
+
+    async fn transaction_error(&self, failure: Failure, purpose: Purpose) -> ClientError {
+        match (failure, purpose) {
+            (Failure::TooLarge(refused), _) => refused.into(),
+            (Failure::Unknown | Failure::Unavailable, Purpose::Read) => {
+                self.read_error(failure).await
+            }
+            (Failure::Unavailable, _) if self.has_no_groups().await => ClientError::NoOwner,
+            _ => failure.into(),
+        }
+    }
+
+    /// The latest configuration that this client has seen. It may be outdated.
+    pub(crate) fn known_configuration(&self) -> Option<Arc<ShardConfig>> {
+        self.clerks.config()
     }
 
     /// Returns the number of keys. Each shard counts once, at some instant during the call.
@@ -93,5 +109,17 @@ impl Client {
     /// [`ClientError::ReadTimeout`] or [`ClientError::NoOwner`].
     pub async fn count(&self) -> Result<u64, ClientError> {
         Ok(self.procedures().count().await?)
+    }
+}
+
+impl ClientError {
+    /// Whether a batch has failed because its first transaction cannot be executed as it is. Later
+    /// transactions of the batch may succeed without it.
+    pub(crate) fn refuses_first_transaction(&self) -> bool {
+        match self {
+            ClientError::TooLarge(excess) => !excess.is_lack_of_room(),
+            ClientError::Write(failure) => *failure == Failure::CrossShard,
+            _ => false,
+        }
     }
 }

@@ -50,16 +50,15 @@ impl LoadRecorder {
         self.lock().record(number, key, shard, group, is_write, elapsed);
     }
 
-    /// Like [`LoadRecorder::record`] for each key, whether it was written, and the elapsed time.
+    /// Like [`LoadRecorder::record`] for each key, its shard and group, and whether it was written.
     /// Takes the lock only once.
     pub fn record_all<'a>(
         &self,
-        shard: u32,
-        group: GroupId,
-        requests: impl Iterator<Item = (&'a [u8], bool, Duration)>,
+        requests: impl Iterator<Item = (&'a [u8], u32, GroupId, bool)>,
+        elapsed: Duration,
     ) {
         let (number, mut slices) = (slice_number(self.start.elapsed()), self.lock());
-        for (key, is_write, elapsed) in requests {
+        for (key, shard, group, is_write) in requests {
             slices.record(number, key, shard, group, is_write, elapsed);
         }
     }

@@ -18,7 +18,9 @@ const WORDS: &str = "get |gets |gat |gats |set |add |replace |append |prepend |c
     decr |touch |flush_all |version|verbosity |stats |reset|quit|noreply|HTTP/|\r\n|\r\n|\n| |a |\
     b |! |? |0 |1 |-1 |a 0 0 1|2592001 |1048576 |1048577 |2147483645 |18446744073709551615 ";
 /// The limit of the output of one call, because the store has only small values.
-const MAX_OUTPUT: usize = 128 << 10;
+const MAX_OUTPUT: usize = 257 << 10;
+/// The memory for the commands of one window, besides their keys and values.
+const MAX_WINDOW: usize = 1 << 20;
 
 /// Checks the properties for one input.
 pub fn holds(data: &[u8]) {
@@ -26,8 +28,8 @@ pub fn holds(data: &[u8]) {
     let pieces: Vec<usize> = (0..1 + tape.below(4)).map(|_| 1 + tape.below(200)).collect();
     let stream = stream(&mut tape);
     let (replies, cost) = peak_memory_of(|| serve(&stream, &[stream.len()]));
-    // The input, a copy of a line or value, and the output with its room to grow.
-    let bound = 4 * stream.len() + 4 * MAX_OUTPUT;
+    // The input, a copy of a line or value, the output with its room to grow, and a window.
+    let bound = 4 * stream.len() + 4 * MAX_OUTPUT + MAX_WINDOW;
     assert!(cost <= bound, "a stream of {} bytes used {cost} bytes of memory", stream.len());
     let in_pieces = serve(&stream, &pieces);
     // If a key of a `get` is not executed, the window decides how many later keys were submitted.

@@ -13,15 +13,19 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
 use kvapi::{KeyInfo, OpKind, OpResult, OpStatus, Precondition, Txn, TxnOp, TxnReply};
-use protocols::{Backend, BackendError, Endpoint, Permission, ShardOwner, TxnFuture};
+use protocols::{
+    Backend, BackendError, BatchFuture, BatchOutcome, Endpoint, Permission, ShardOwner,
+};
 
 const SHARDS: u32 = 2;
+/// The store executes only this many transactions of a batch.
+const LONGEST_PREFIX: usize = 50;
 /// The keys that a listing finds, in order.
 const KEYS: [&[u8]; 2] = [b"a", b"c"];
 const INFO: KeyInfo =
     KeyInfo { len: 1, flags: 0, version: 1, revision: 1, value_revision: 1, ttl_millis: Some(1) };
 
-/// The store. It panics if a transaction violates the contract of [`Backend::submit`].
+/// The store. It panics if a batch violates the contract of [`Backend::execute`].
 #[derive(Clone, Copy, Default)]
 pub struct NullBackend {
     /// Whether clients must authenticate. The password `a` allows writes, and `b` allows reads.
@@ -51,16 +55,16 @@ impl Backend for NullBackend {
         SHARDS
     }
 
-    fn submit(&self, txn: Txn) -> TxnFuture {
-        let shard = |key: &Bytes| kvapi::shard_of_slot(kvapi::slot_of(key), SHARDS);
-        let first = txn.keys().next().expect("a transaction has a key");
-        assert!(txn.keys().all(|key| shard(key) == shard(first)), "several shards: {txn:?}");
-        let result = match first.last() {
+    fn execute(&self, batch: Vec<Txn>) -> BatchFuture<'_> {
+        let ops: usize = batch.iter().map(Txn::op_count).sum();
+        assert!((1..=kvapi::MAX_BATCH_OPS).contains(&ops), "a batch of {ops} operations");
+        let result = |txn: &Txn| match txn.keys().next().expect("a transaction has a key").last() {
             Some(b'!') => Err(BackendError::Unknown),
             Some(b'?') => Err(BackendError::NotExecuted("no leader".into())),
             _ => Ok(TxnReply::Committed(txn.ops.iter().map(execute).collect())),
         };
-        ready(result).boxed()
+        let results = batch.iter().take(LONGEST_PREFIX).map(result).collect();
+        ready(BatchOutcome::new(batch, results)).boxed()
     }
 
     fn keys(

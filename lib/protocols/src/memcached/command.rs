@@ -45,21 +45,15 @@ pub enum OtherCommand {
     Reply(Option<&'static str>),
     /// End the reply to a retrieval command.
     EndOfValues,
-    Flush(FlushCommand),
+    Flush {
+        noreply: bool,
+    },
     Stats,
     ResetStats,
     Version,
     RefuseBinary(BinaryHeader),
     /// Send this line, if there is one, and close the connection.
     Close(Option<&'static str>),
-}
-
-/// The remaining part of a `flush_all`.
-#[derive(PartialEq, Eq, Debug)]
-pub struct FlushCommand {
-    /// The last key that is done.
-    pub after: Option<Bytes>,
-    pub noreply: bool,
 }
 
 /// What a line demands.
@@ -238,9 +232,7 @@ fn flush(arguments: &[&[u8]], noreply: bool, now: u64) -> ParsedLine {
     };
     // Here, 0 means at once. A delay would also have to remove the keys that are written meanwhile.
     match ttl {
-        Ttl::Never | Ttl::Millis(0) => {
-            other(OtherCommand::Flush(FlushCommand { after: None, noreply }))
-        }
+        Ttl::Never | Ttl::Millis(0) => other(OtherCommand::Flush { noreply }),
         _ if noreply => other(OtherCommand::Close(Some(NO_DELAY))),
         _ => Err(NO_DELAY),
     }

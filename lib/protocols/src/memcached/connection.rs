@@ -1,31 +1,30 @@
-//! Executes the commands of one client: submits a window of them, and then replies in order.
+//! Serves one client: executes a [`Window`] of its commands, and then replies in order.
 
 use super::VERSION;
-use super::command::{FlushCommand, KeyCommand, OtherCommand, Work};
+use super::command::{KeyCommand, OtherCommand, Work};
 use super::reader::CommandReader;
 use super::reply::{ReplyForm, write_line};
 use super::stats::MemcachedNode;
 use crate::bugs::bug;
-use crate::{Backend, BackendError, Connection, Flow, TxnFuture};
+use crate::flush::clears;
+use crate::window::{IDLE_COMMANDS, Incomplete, WINDOW_OPS, Window, execute_series};
+use crate::{Backend, BackendError, Connection, Flow, TxnResult};
 use bytes::{Bytes, BytesMut};
 use futures::future::BoxFuture;
-use kvapi::{OpKind, OpResult, Ttl, TxnOp, TxnReply};
+use kvapi::{OpResult, TxnReply};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// A connection has at most this many transactions in progress.
-const WINDOW: usize = 64;
 /// The maximum length of the queue. It also holds replies that need no transaction.
-const MAX_QUEUE: usize = 4 * WINDOW;
+const MAX_QUEUE: usize = 2 * WINDOW_OPS;
 /// A call returns when it has appended this many bytes. The last value can exceed the limit.
 const OUTPUT_PER_CALL: usize = 256 << 10;
-/// The number of keys that `flush_all` lists and changes at a time.
-const FLUSH_PAGE: u64 = 256;
 
 /// The connection of one memcached client.
 pub struct MemcachedConnection {
     node: Arc<MemcachedNode>,
     reader: CommandReader,
+    window: Window,
     /// The commands that have no reply yet, in order.
     queue: VecDeque<QueuedWork>,
     /// True if an error has ended the reply to the current retrieval command before its last key.
@@ -33,37 +32,56 @@ pub struct MemcachedConnection {
 }
 
 enum QueuedWork {
-    Submitted { result: TxnFuture, key: Bytes, form: ReplyForm, noreply: bool },
+    /// The next transaction of the window.
+    Submitted {
+        key: Bytes,
+        form: ReplyForm,
+        noreply: bool,
+    },
     Other(OtherCommand),
 }
 
 impl MemcachedConnection {
     pub fn new(node: Arc<MemcachedNode>) -> MemcachedConnection {
         node.count_opened();
-        let (reader, queue) = Default::default();
-        MemcachedConnection { node, reader, queue, has_retrieval_failed: false }
+        MemcachedConnection {
+            node,
+            reader: CommandReader::default(),
+            window: Window::default(),
+            queue: VecDeque::new(),
+            has_retrieval_failed: false,
+        }
+    }
+
+    /// Whether the queue takes more work. The keys of a retrieval command stay together, unless
+    /// they are more than a window.
+    fn has_room(&self) -> bool {
+        match self.reader.is_in_retrieval() {
+            true => self.window.ops() < 2 * WINDOW_OPS,
+            false => !self.window.is_full() && self.queue.len() < MAX_QUEUE,
+        }
     }
 
     /// Fills the empty queue. Returns `NeedInput` if the input has no more complete commands.
-    fn submit_window(&mut self, backend: &dyn Backend, input: &mut BytesMut) -> Flow {
-        let (now, mut submitted) = (backend.unix_millis(), 0);
-        while submitted < WINDOW && self.queue.len() < MAX_QUEUE {
+    fn fill_window(&mut self, backend: &dyn Backend, input: &mut BytesMut) -> Flow {
+        let now = backend.unix_millis();
+        while self.has_room() {
             match self.reader.next(input, now) {
                 None => return Flow::NeedInput,
                 Some(Work::Key(KeyCommand { op, form, noreply })) => {
-                    let key = op.key.clone();
-                    let result = backend.submit(op.into());
-                    self.queue.push_back(QueuedWork::Submitted { result, key, form, noreply });
+                    // Only a value is returned with its key.
+                    let key = if op.returns_value { op.key.clone() } else { Bytes::new() };
+                    self.window.push(op.into());
+                    self.queue.push_back(QueuedWork::Submitted { key, form, noreply });
                     if bug!(backend, "memcached-replies-reversed") {
                         self.queue.rotate_right(1);
                     }
-                    submitted += 1;
                 }
                 Some(Work::Other(command)) => {
                     // Later commands must not take effect before these.
                     let is_barrier = matches!(
                         command,
-                        OtherCommand::Flush(_) | OtherCommand::Stats | OtherCommand::Close(_)
+                        OtherCommand::Flush { .. } | OtherCommand::Stats | OtherCommand::Close(_)
                     );
                     self.queue.push_back(QueuedWork::Other(command));
                     if is_barrier {
@@ -83,14 +101,14 @@ impl MemcachedConnection {
         output: &mut Vec<u8>,
     ) -> Option<Flow> {
         match work {
-            QueuedWork::Submitted { result, key, form, noreply } => match only(result.await) {
+            QueuedWork::Submitted { key, form, noreply } => match only(self.window.take_result()) {
                 Ok(result) => {
                     self.node.count_result(form, result.before.is_some());
                     if !noreply && !self.has_retrieval_failed {
                         form.write(&key, &result, output);
                     }
                 }
-                Err(BackendError::NotExecuted(_)) if self.has_retrieval_failed => {}
+                Err(error) if self.has_retrieval_failed && error != BackendError::Unknown => {}
                 Err(error) => {
                     if matches!(form, ReplyForm::Value { .. }) {
                         self.abandon_retrieval();
@@ -105,8 +123,8 @@ impl MemcachedConnection {
                     write_line("END", output);
                 }
             }
-            QueuedWork::Other(OtherCommand::Flush(flush)) => {
-                return self.flush(flush, backend, output).await;
+            QueuedWork::Other(OtherCommand::Flush { noreply }) => {
+                return Box::pin(self.flush(noreply, backend, output)).await;
             }
             QueuedWork::Other(OtherCommand::Stats) => {
                 let keys = backend.count().await.ok();
@@ -141,27 +159,25 @@ impl MemcachedConnection {
         }
     }
 
-    /// Executes one page of a `flush_all`, so that the caller can stop between pages.
+    /// Executes `flush_all`. Returns a flow if the connection must end.
     async fn flush(
         &mut self,
-        flush: FlushCommand,
+        noreply: bool,
         backend: &dyn Backend,
         output: &mut Vec<u8>,
     ) -> Option<Flow> {
-        match flush_page(&flush, backend).await {
-            Ok(None) => {
+        match execute_series(backend, clears(backend.shards(), |_| true)).await {
+            Ok(_) => {
                 self.node.count_flush();
-                if !flush.noreply {
+                if !noreply {
                     write_line("OK", output);
                 }
                 None
             }
-            Ok(after) => {
-                let rest = OtherCommand::Flush(FlushCommand { after, ..flush });
-                self.queue.push_front(QueuedWork::Other(rest));
-                Some(Flow::Continue)
+            Err(Incomplete { done: 0, error }) => report("", error, noreply, output),
+            Err(Incomplete { error, .. }) => {
+                report("flush_all is incomplete: ", error, noreply, output)
             }
-            Err(error) => report("flush_all is incomplete: ", error, flush.noreply, output),
         }
     }
 }
@@ -178,34 +194,9 @@ fn report(context: &str, error: BackendError, noreply: bool, output: &mut Vec<u8
     (error == BackendError::Unknown).then_some(Flow::Close)
 }
 
-/// Returns the last key of the page if more keys follow.
-async fn flush_page(
-    flush: &FlushCommand,
-    backend: &dyn Backend,
-) -> Result<Option<Bytes>, BackendError> {
-    let (keys, has_more) = backend.keys(Bytes::new(), flush.after.clone(), FLUSH_PAGE).await?;
-    for window in keys.chunks(WINDOW) {
-        let touch = |key: &Bytes| {
-            backend.submit(TxnOp::new(key.clone(), OpKind::Touch(Ttl::Millis(0))).into())
-        };
-        let results: Vec<_> = window.iter().map(touch).collect();
-        let mut outcome = Ok(());
-        for result in results {
-            match result.await {
-                Ok(_) => {}
-                Err(BackendError::Unknown) => return Err(BackendError::Unknown),
-                // A later transaction of the window can still have an unknown outcome.
-                Err(error) => outcome = Err(error),
-            }
-        }
-        outcome?;
-    }
-    Ok(keys.last().filter(|_| has_more).cloned())
-}
-
 /// The result of a transaction with one operation and no guard.
-fn only(reply: Result<TxnReply, BackendError>) -> Result<OpResult, BackendError> {
-    match reply? {
+fn only(result: Option<TxnResult>) -> Result<OpResult, BackendError> {
+    match result.expect("`serve` stops at a transaction without a result")? {
         TxnReply::Committed(mut results) => results.pop().ok_or(BackendError::Unknown),
         TxnReply::Aborted => Err(BackendError::Unknown),
     }
@@ -221,12 +212,20 @@ impl Connection for MemcachedConnection {
         Box::pin(async move {
             let limit = output.len() + OUTPUT_PER_CALL;
             let flow = if self.queue.is_empty() {
-                self.submit_window(backend, input)
+                self.fill_window(backend, input)
             } else {
                 Flow::Continue
             };
+            self.window.execute(backend).await;
             while output.len() < limit {
-                let Some(work) = self.queue.pop_front() else { return flow };
+                let work = match self.queue.front() {
+                    Some(QueuedWork::Submitted { .. }) if !self.window.has_result() => break,
+                    _ => self.queue.pop_front(),
+                };
+                let Some(work) = work else {
+                    self.queue.shrink_to(IDLE_COMMANDS);
+                    return flow;
+                };
                 if let Some(flow) = self.reply(work, backend, output).await {
                     return flow;
                 }

@@ -79,9 +79,14 @@ impl CommandReader {
         }
     }
 
+    /// Whether a retrieval command has begun, and has not ended.
+    pub(super) fn is_in_retrieval(&self) -> bool {
+        matches!(self.expected, ExpectedInput::Keys(_))
+    }
+
     /// Forgets the remaining keys of a retrieval command, and its end.
     pub(super) fn skip_keys(&mut self) {
-        debug_assert!(matches!(self.expected, ExpectedInput::Keys(_)));
+        debug_assert!(self.is_in_retrieval());
         self.expected = ExpectedInput::default();
     }
 

@@ -1,33 +1,29 @@
 //! One client's connection: the checks that every command passes, and the pipeline.
 //!
-//! Consecutive commands with keys form a *window*. The connection submits all of them before it
-//! waits for the first result. Every other request waits until the window is empty. So the replies
-//! are in order, and such a request sees the effects of all earlier ones.
+//! Consecutive commands with keys form a [`Window`]. Every other request waits until the window is
+//! empty. So the replies are in order, and such a request sees the effects of all earlier ones.
 
 use super::keyspace::KeyspaceQuery;
 use super::multi::{self, MultiQueue, QueuedCommand};
 use super::reply::{ErrorLine, ReplyWriter};
 use super::request::{ParsedRequest, RequestParser, RequestWords, is_option};
-use super::routing::{check_keys, check_sizes, check_sizes_by_shard, spans_shards};
+use super::routing::{check_key_sizes, check_keys};
 use super::session::{LocalCall, RedisSession};
-use super::split::{SplitCommand, SplitFailure};
 use super::strings::{ReplyForm, Translation};
 use super::table::{self, CommandHandler, CommandSpec};
 use super::{RedisNode, extended, unsupported};
 use crate::bugs::bug;
-use crate::{Backend, BackendError, Connection, Flow, Permission, TxnFuture};
+use crate::window::{IDLE_COMMANDS, Incomplete, Window, execute_series};
+use crate::{Backend, BackendError, Connection, Flow, Permission, TxnResult};
 use bytes::{Bytes, BytesMut};
 use futures::future::BoxFuture;
-use kvapi::{MAX_VALUE, OpKind, Txn, TxnOp, TxnReply};
+use kvapi::{MAX_BATCH_OPS, OpKind, Txn, TxnOp, TxnReply};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-/// A window is full when it has this many operations, or this many bytes of keys and values.
-const WINDOW_OPS: usize = 64;
-const WINDOW_BYTES: usize = MAX_VALUE;
 /// A call of `serve` begins no further reply after this many bytes.
-const OUTPUT_BYTES: usize = 64 << 10;
+const OUTPUT_BYTES: usize = 256 << 10;
 
 const REQUEST_TOO_LARGE: &str = "ERR request is too large: the limits are 1 MiB for an argument, \
                                  4 MiB in total, and 32768 arguments";
@@ -43,42 +39,11 @@ pub struct RedisConnection {
     session: Option<RedisSession>,
     is_resp3: bool,
     parser: RequestParser,
-    window: VecDeque<SubmittedRequest>,
+    window: Window,
+    /// One for each transaction of the window.
+    awaited: VecDeque<AwaitedReply>,
     /// Whether a command had an unknown outcome, after which the connection executes nothing.
     is_abandoned: bool,
-}
-
-/// A request in the window.
-enum SubmittedRequest {
-    Whole(TxnFuture, AwaitedReply),
-    Split(SplitCommand, ReplyForm),
-}
-
-impl SubmittedRequest {
-    fn new(txn: Txn, awaited: AwaitedReply, backend: &dyn Backend) -> SubmittedRequest {
-        match awaited {
-            // `admit` has refused the commands that must not be split.
-            AwaitedReply::Command(form) if spans_shards(&txn, backend) => {
-                SubmittedRequest::Split(SplitCommand::submit(txn, backend), form)
-            }
-            _ => SubmittedRequest::Whole(backend.submit(txn), awaited),
-        }
-    }
-
-    /// Waits for the result, and writes the reply.
-    async fn reply(self, call: &mut LocalCall<'_, '_>) -> Flow {
-        match self {
-            SubmittedRequest::Whole(result, awaited) => return finish(result.await, awaited, call),
-            SubmittedRequest::Split(command, form) => match command.results().await {
-                Ok(results) => form.write(&results, call.out),
-                Err(SplitFailure::Partial(error)) => call.out.error(&error),
-                Err(SplitFailure::Whole(error)) => {
-                    return finish(Err(error), AwaitedReply::Command(form), call);
-                }
-            },
-        }
-        Flow::Continue
-    }
 }
 
 /// What the connection does with the result of a transaction.
@@ -93,8 +58,37 @@ enum RequestEffect {
     /// Nothing: the reply is written.
     Replied,
     Submit(Txn, AwaitedReply),
+    Series(CommandSeries),
     Query(KeyspaceQuery),
     Close,
+}
+
+/// A command that needs several transactions.
+struct CommandSeries {
+    txns: Vec<Txn>,
+    form: ReplyForm,
+    /// What each operation stands for, in the plural.
+    unit: &'static str,
+}
+
+impl CommandSeries {
+    /// Executes the command, and writes its reply.
+    async fn execute(self, call: &mut LocalCall<'_, '_>) -> Flow {
+        let CommandSeries { txns, form, unit } = self;
+        let all: usize = txns.iter().map(Txn::op_count).sum();
+        let result = match execute_series(call.backend, txns).await {
+            Err(Incomplete {
+                done: done @ 1..,
+                error: BackendError::NotExecuted(why) | BackendError::Refused(why),
+            }) => {
+                let error = format!("ERR partly executed: only for {done} of {all} {unit}: {why}");
+                call.out.error(&error.into());
+                return Flow::Continue;
+            }
+            result => result.map(TxnReply::Committed).map_err(|incomplete| incomplete.error),
+        };
+        finish(result, AwaitedReply::Command(form), call)
+    }
 }
 
 impl RedisConnection {
@@ -106,7 +100,8 @@ impl RedisConnection {
             session: None,
             is_resp3: false,
             parser: RequestParser::default(),
-            window: VecDeque::new(),
+            window: Window::default(),
+            awaited: VecDeque::new(),
             is_abandoned: false,
         }
     }
@@ -125,13 +120,19 @@ impl RedisConnection {
 
     fn abandon(&mut self, input: &mut BytesMut, out: &mut ReplyWriter<'_>) -> Flow {
         self.is_abandoned = true;
-        self.window.drain(..).for_each(|_| out.error(&BackendError::Unknown.into()));
         let reason = "an earlier command of this connection has an unknown outcome";
+        let refusal = ErrorLine::from(BackendError::NotExecuted(reason.into()));
+        for _ in self.awaited.drain(..) {
+            match self.window.take_result() {
+                Some(_) => out.error(&BackendError::Unknown.into()),
+                None => out.error(&refusal),
+            }
+        }
         while let Some(ParsedRequest::Words(_) | ParsedRequest::TooLarge) =
             self.parser.parse(input, false)
         {
             self.parser.finish();
-            out.error(&BackendError::NotExecuted(reason.into()).into());
+            out.error(&refusal);
         }
         Flow::Close
     }
@@ -149,9 +150,9 @@ impl RedisConnection {
         let session = self.session.get_or_insert_with(|| RedisSession::new(self.id, backend));
         let mut call = LocalCall { node: &self.node, backend, session, out };
         let mut flow = Flow::Continue;
-        // The last call may have left results. Then they come first.
-        let (mut ops, mut bytes) = (if self.window.is_empty() { 0 } else { WINDOW_OPS }, 0);
-        while ops < WINDOW_OPS && bytes < WINDOW_BYTES && call.out.output.len() < output_limit {
+        // The last call may have left a part of its window. Then that part comes first.
+        let mut is_open = self.awaited.is_empty();
+        while is_open && call.out.output.len() < output_limit {
             let is_anonymous = call.session.permission == Permission::Nothing;
             let Some(request) = self.parser.parse(input, is_anonymous) else {
                 if bug!(backend, "partial-request-forgotten") {
@@ -160,7 +161,7 @@ impl RedisConnection {
                 flow = Flow::NeedInput;
                 break;
             };
-            let is_next = self.window.is_empty() || bug!(backend, "reply-overtakes-pipeline");
+            let is_next = self.awaited.is_empty() || bug!(backend, "reply-overtakes-pipeline");
             let Some(effect) = start(request, is_next, &mut call) else { break };
             self.parser.finish();
             match effect {
@@ -168,9 +169,15 @@ impl RedisConnection {
                 RequestEffect::Submit(txn, awaited) => {
                     // `WATCH` and `EXEC` change the session, so nothing may follow them.
                     let is_command = matches!(awaited, AwaitedReply::Command(_));
-                    ops += if is_command { txn.op_count() } else { WINDOW_OPS };
-                    bytes += txn.size();
-                    self.window.push_back(SubmittedRequest::new(txn, awaited, backend));
+                    self.window.push(txn);
+                    self.awaited.push_back(awaited);
+                    is_open = is_command && !self.window.is_full();
+                }
+                RequestEffect::Series(series) => {
+                    return match Box::pin(series.execute(&mut call)).await {
+                        Flow::Close => self.abandon(input, out),
+                        flow => flow,
+                    };
                 }
                 RequestEffect::Query(query) => {
                     if let Err(error) = query.execute(call.node, backend, call.out).await {
@@ -181,13 +188,20 @@ impl RedisConnection {
                 RequestEffect::Close => return Flow::Close,
             }
         }
-        while call.out.output.len() < output_limit {
-            let Some(request) = self.window.pop_front() else { return flow };
-            if request.reply(&mut call).await == Flow::Close {
+        self.window.execute(backend).await;
+        while call.out.output.len() < output_limit
+            && let Some(result) = self.window.take_result()
+            && let Some(awaited) = self.awaited.pop_front()
+        {
+            if finish(result, awaited, &mut call) == Flow::Close {
                 return self.abandon(input, out);
             }
         }
-        Flow::Continue
+        if !self.awaited.is_empty() {
+            return Flow::Continue;
+        }
+        self.awaited.shrink_to(IDLE_COMMANDS);
+        flow
     }
 }
 
@@ -228,7 +242,8 @@ fn start(
             let command = table::lookup(words).ok()?;
             let CommandHandler::Store(translate) = command.handler else { return None };
             admit(command, words, call).ok()?;
-            translate(words, call.backend).ok().map(submit)
+            let effect = submit(translate(words, call.backend).ok()?);
+            matches!(effect, RequestEffect::Submit(..)).then_some(effect)
         }),
         _ if !is_window_empty => None,
         ParsedRequest::TooLarge => Some(refuse(&REQUEST_TOO_LARGE.into(), call)),
@@ -240,7 +255,13 @@ fn start(
 }
 
 fn submit(Translation { ops, form }: Translation) -> RequestEffect {
-    RequestEffect::Submit(Txn { guards: Vec::new(), ops }, AwaitedReply::Command(form))
+    let txn = |ops| Txn { guards: Vec::new(), ops };
+    if ops.len() <= MAX_BATCH_OPS {
+        return RequestEffect::Submit(txn(ops), AwaitedReply::Command(form));
+    }
+    // `admit` lets only a deletion be this long.
+    let txns = ops.chunks(MAX_BATCH_OPS).map(|part| txn(part.to_vec())).collect();
+    RequestEffect::Series(CommandSeries { txns, form, unit: "keys" })
 }
 
 /// Replies with an error that also dooms the current transaction.
@@ -272,12 +293,9 @@ fn admit(
         unsupported::check_arguments(command, words, call)?;
         extended::check_support(command, words, call.backend)?;
         let (keys, options) = (command.keys.select(words), call.node.options);
-        // A cluster client splits its commands itself, and `MULTI` asks for atomicity.
-        if command.is_splittable && !options.redirects && call.session.queue.is_none() {
-            return match name {
-                "del" | "unlink" => check_sizes_by_shard(keys, call.backend),
-                _ => check_sizes(keys),
-            };
+        // Libraries clear a cache with one `DEL` for all its keys, and cannot be told to split it.
+        if matches!(name, "del" | "unlink") && !options.redirects && call.session.queue.is_none() {
+            return check_key_sizes(keys);
         }
         check_keys(keys, call.backend, options)
     } else if permission == Permission::Nothing {
@@ -336,7 +354,7 @@ fn enqueue(
             queue.reserve(request, 0)?;
             queue.push_local(handler, request);
         }
-        // These commands use all shards, so they cannot be part of a transaction.
+        // These commands do not name their keys, so they cannot be part of a transaction.
         CommandHandler::Keyspace(_) | CommandHandler::Flush => {
             return Err("ERR Command not allowed inside a transaction".into());
         }
@@ -356,8 +374,11 @@ fn dispatch(
         CommandHandler::Keyspace(parse) => return parse(words).map(RequestEffect::Query),
         CommandHandler::Local(run) | CommandHandler::Subcommands(_, run) => run(words, call)?,
         CommandHandler::Flush => match extended::flush(words, call)? {
-            ops if ops.is_empty() => call.out.ok(),
-            ops => return Ok(submit(Translation { ops, form: ReplyForm::Status })),
+            txns if txns.is_empty() => call.out.ok(),
+            txns => {
+                let series = CommandSeries { txns, form: ReplyForm::Status, unit: "shards" };
+                return Ok(RequestEffect::Series(series));
+            }
         },
         CommandHandler::Multi if in_multi => return Err("ERR MULTI calls can not be nested".into()),
         CommandHandler::Multi => {
@@ -423,11 +444,7 @@ fn exec(call: &mut LocalCall<'_, '_>) -> Result<RequestEffect, ErrorLine> {
 }
 
 /// Writes the reply for the result of a transaction.
-fn finish(
-    result: Result<TxnReply, BackendError>,
-    awaited: AwaitedReply,
-    call: &mut LocalCall<'_, '_>,
-) -> Flow {
+fn finish(result: TxnResult, awaited: AwaitedReply, call: &mut LocalCall<'_, '_>) -> Flow {
     match (result, awaited) {
         (Ok(TxnReply::Committed(results)), awaited) => match awaited {
             AwaitedReply::Command(form) => form.write(&results, call.out),

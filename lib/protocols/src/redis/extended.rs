@@ -7,14 +7,10 @@ use super::session::LocalCall;
 use super::strings::{ReplyForm, Translated, Translation, one, op, set_op};
 use super::table::{CommandHandler, CommandSpec};
 use crate::Backend;
+use crate::flush::clears;
 use bytes::Bytes;
-use kvapi::{
-    MAX_VALUE, OpKind, Requirement, Ttl, Txn, TxnOp, shard_of_slot, slot_of, slots_of_shard,
-};
-use std::collections::BTreeMap;
+use kvapi::{MAX_VALUE, OpKind, Requirement, Ttl, Txn, TxnOp};
 
-/// Watchers receive the deletions of a flush if the shard has at most this many keys.
-const LISTED_DELETIONS: u64 = 1 << 10;
 /// Redis reports a longer value as a mistake of the client.
 const MAX_REDIS_VALUE: i64 = 512 << 20;
 
@@ -149,41 +145,14 @@ pub fn renamenx(words: &[&[u8]], _: &dyn Backend) -> Translated {
     Ok(Translation { ops, form: ReplyForm::NeedsKey(Box::new(ReplyForm::Applied)) })
 }
 
-/// The operations of `FLUSHDB` and `FLUSHALL`: one for each shard. A cluster client asks each
-/// group, so with redirects they cover only the shards of this node's group, which may have none.
-pub fn flush(words: &[&[u8]], call: &LocalCall<'_, '_>) -> Result<Vec<TxnOp>, ErrorLine> {
+/// The transactions of `FLUSHDB` and `FLUSHALL`. A cluster client asks each group, so with
+/// redirects they cover only the shards of this node's group, which may have none.
+pub fn flush(words: &[&[u8]], call: &LocalCall<'_, '_>) -> Result<Vec<Txn>, ErrorLine> {
     match words[1..] {
         [] => {}
         [mode] if is_option(mode, "sync") || is_option(mode, "async") => {}
         _ => return Err(SYNTAX_ERROR.into()),
     }
-    let shards = call.backend.shards();
-    let mut keys = key_of_each_shard(shards);
-    if call.node.options.redirects {
-        keys.retain(|shard, _| call.backend.redirection(*shard).is_none());
-    }
-    let clear = |key| TxnOp::new(key, OpKind::Clear { shards, listed: LISTED_DELETIONS });
-    Ok(keys.into_values().map(clear).collect())
-}
-
-/// Only a key leads a transaction to its shard. The keys of two bytes reach every slot.
-fn key_of_each_shard(shards: u32) -> BTreeMap<u32, Vec<u8>> {
-    let wanted = (0..shards).filter(|shard| !slots_of_shard(*shard, shards).is_empty()).count();
-    let (mut keys, mut candidates) = (BTreeMap::new(), (0..=u16::MAX).map(u16::to_be_bytes));
-    while keys.len() < wanted
-        && let Some(key) = candidates.next()
-    {
-        keys.entry(shard_of_slot(slot_of(&key), shards)).or_insert_with(|| key.to_vec());
-    }
-    keys
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn a_flush_reaches_every_shard() {
-        for shards in [1, 10, kvapi::SLOTS] {
-            assert!(super::key_of_each_shard(shards).into_keys().eq(0..shards));
-        }
-    }
+    let is_own = |shard| !call.node.options.redirects || call.backend.redirection(shard).is_none();
+    Ok(clears(call.backend.shards(), is_own))
 }

@@ -3,7 +3,7 @@
 //!
 //! * `request` and `reply`: the bytes on the wire;
 //! * `table`: all commands; `unsupported`: the features of Redis that are missing;
-//! * `routing`: the shard of a command; `split`: a command for several shards;
+//! * `routing`: the limits on keys, and redirects;
 //! * `connection`: the checks that all commands pass, and the pipeline;
 //! * the commands: `strings` and `extended` (those with keys), `multi`, `keyspace` (with `glob`),
 //!   `session`, `info` and `cluster`.
@@ -19,7 +19,6 @@ mod reply;
 mod request;
 mod routing;
 mod session;
-mod split;
 mod strings;
 mod table;
 mod unsupported;

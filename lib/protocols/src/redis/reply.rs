@@ -63,7 +63,7 @@ impl From<BackendError> for ErrorLine {
         match error {
             _ if error.is_out_of_space() => format!("OOM command {error}").into(),
             BackendError::NotExecuted(_) => format!("TRYAGAIN {error}").into(),
-            BackendError::Unknown => format!("ERR {error}").into(),
+            BackendError::Refused(_) | BackendError::Unknown => format!("ERR {error}").into(),
         }
     }
 }

@@ -10,8 +10,8 @@ use kvapi::{MAX_BATCH_BYTES, MAX_BATCH_OPS, MAX_VALUE};
 
 /// The longest inline command or length line, as in Redis.
 const MAX_LINE: usize = 64 << 10;
-/// Enough for the largest `MSET`, and for a `DEL` that fills the transactions of 8 shards. Each key
-/// becomes an operation of about 100 bytes, so more would outweigh the largest request.
+/// Enough for the largest `MSET`, and for a `DEL` that fills 8 transactions. Each key becomes
+/// an operation of about 100 bytes, so more would outweigh the largest request.
 const MAX_ARGUMENTS: usize = 1 + 8 * MAX_BATCH_OPS;
 /// Redis treats a longer bulk string as a protocol error.
 const MAX_BULK: i64 = 512 << 20;

@@ -98,15 +98,9 @@ pub struct CommandSpec {
     pub access: CommandAccess,
     pub keys: KeyPositions,
     pub handler: CommandHandler,
-    /// Whether each shard may execute the operations on its keys without the others.
-    pub is_splittable: bool,
 }
 
 impl CommandSpec {
-    const fn splittable(self) -> CommandSpec {
-        CommandSpec { is_splittable: true, ..self }
-    }
-
     /// The word that selects this command: `id` for `client|id`.
     pub fn word(&self) -> &'static str {
         self.name.split_once('|').map_or(self.name, |(_, word)| word)
@@ -131,7 +125,7 @@ const fn row(
     keys: KeyPositions,
     handler: CommandHandler,
 ) -> CommandSpec {
-    CommandSpec { name, arity, access, keys, handler, is_splittable: false }
+    CommandSpec { name, arity, access, keys, handler }
 }
 
 const fn local(name: &'static str, arity: i64, handler: LocalHandler) -> CommandSpec {
@@ -143,11 +137,11 @@ pub const COMMANDS: &[CommandSpec] = &[
     row("get", 2, Read, First, Store(strings::get)),
     row("set", -3, Write, First, Store(strings::set)),
     row("incr", 2, Write, First, Store(strings::incr)),
-    row("mget", -2, Read, All, Store(strings::mget)).splittable(),
-    row("mset", -3, Write, Pairs, Store(strings::mset)).splittable(),
-    row("del", -2, Write, All, Store(strings::del)).splittable(),
-    row("unlink", -2, Write, All, Store(strings::del)).splittable(),
-    row("exists", -2, Read, All, Store(strings::exists)).splittable(),
+    row("mget", -2, Read, All, Store(strings::mget)),
+    row("mset", -3, Write, Pairs, Store(strings::mset)),
+    row("del", -2, Write, All, Store(strings::del)),
+    row("unlink", -2, Write, All, Store(strings::del)),
+    row("exists", -2, Read, All, Store(strings::exists)),
     row("setnx", 3, Write, First, Store(strings::setnx)),
     row("setex", 4, Write, First, Store(strings::setex)),
     row("psetex", 4, Write, First, Store(strings::psetex)),

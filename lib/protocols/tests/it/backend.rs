@@ -4,10 +4,11 @@ use bytes::{Bytes, BytesMut};
 use futures::FutureExt;
 use futures::executor::block_on;
 use futures::future::{BoxFuture, ready};
-use kvapi::{ClockTick, Txn, shard_of_slot, slot_of};
+use kvapi::{ClockTick, OpKind, Txn, TxnOp, TxnReply};
 use labrpc::Index;
 use protocols::{
-    Backend, BackendError, Connection, Endpoint, Flow, Permission, ShardOwner, TxnFuture,
+    Backend, BackendError, BatchFuture, BatchOutcome, Connection, Endpoint, Flow, Permission,
+    ShardOwner, TxnResult,
 };
 use shardlab::kvraft::{Kv, KvCommand, KvReply};
 use shardlab::rsm::StateMachine;
@@ -16,31 +17,43 @@ use std::sync::{Mutex, MutexGuard};
 use std::time::{SystemTime, UNIX_EPOCH};
 pub use testkit::tool::has_tool;
 
-/// Executes each transaction when it is submitted. Keys expire only in [`MemoryBackend::advance`].
+/// Executes each batch when it is submitted, with the keys of all shards in one store. Keys expire
+/// only in [`MemoryBackend::advance`].
 pub struct MemoryBackend {
-    state: Mutex<MemoryShards>,
+    state: Mutex<MemoryState>,
     /// The passwords for reading and for writing.
     passwords: Option<(&'static str, &'static str)>,
+    /// One for each shard.
     owners: Vec<Option<ShardOwner>>,
+    /// A batch ends after this many transactions.
+    longest_prefix: usize,
 }
 
-struct MemoryShards {
-    stores: Vec<Kv>,
+struct MemoryState {
+    store: Kv,
     /// `None`: the real wall clock.
     unix_millis: Option<u64>,
-    failures: VecDeque<BackendError>,
+    /// For the next requests; `None` for one that succeeds.
+    failures: VecDeque<Option<BackendError>>,
     submitted: Vec<Txn>,
+    batches: Vec<usize>,
 }
 
 impl MemoryBackend {
     pub fn new(shards: usize) -> MemoryBackend {
-        let state = MemoryShards {
-            stores: vec![Kv::default(); shards],
+        let state = MemoryState {
+            store: Kv::default(),
             unix_millis: None,
             failures: VecDeque::new(),
             submitted: Vec::new(),
+            batches: Vec::new(),
         };
-        MemoryBackend { state: Mutex::new(state), passwords: None, owners: vec![None; shards] }
+        MemoryBackend {
+            state: Mutex::new(state),
+            passwords: None,
+            owners: vec![None; shards],
+            longest_prefix: usize::MAX,
+        }
     }
 
     /// Stops the wall clock at this time.
@@ -57,22 +70,35 @@ impl MemoryBackend {
         MemoryBackend { owners, ..self }
     }
 
-    /// Lets time pass in the stores, and on the wall clock if it is stopped.
+    /// Executes at most this many transactions of each batch.
+    pub fn with_prefixes_of(self, longest_prefix: usize) -> MemoryBackend {
+        MemoryBackend { longest_prefix, ..self }
+    }
+
+    /// Lets time pass in the store, and on the wall clock if it is stopped.
     pub fn advance(&self, millis: u64) {
         let mut state = self.state();
         state.unix_millis = state.unix_millis.map(|now| now + millis);
-        for store in &mut state.stores {
-            // The first tick gives each new time to live its deadline.
-            for micros in [1, millis * 1_000] {
-                let from = store.clock();
-                store.apply(Index(1), &KvCommand::Tick(ClockTick { from, to: from + micros }));
-            }
+        // The first tick gives each new time to live its deadline.
+        for micros in [1, millis * 1_000] {
+            let from = state.store.clock();
+            state.store.apply(Index(1), &KvCommand::Tick(ClockTick { from, to: from + micros }));
         }
     }
 
     /// The next request fails and has no effect. Several failures apply to consecutive requests.
     pub fn fail_next(&self, error: BackendError) {
-        self.state().failures.push_back(error);
+        self.state().failures.push_back(Some(error));
+    }
+
+    /// The next request succeeds, even if a failure is added after this call.
+    pub fn pass_next(&self) {
+        self.state().failures.push_back(None);
+    }
+
+    /// The number of transactions in each batch since the last call.
+    pub fn batches(&self) -> Vec<usize> {
+        std::mem::take(&mut self.state().batches)
     }
 
     /// The transactions since the last call, including the failed ones.
@@ -80,37 +106,48 @@ impl MemoryBackend {
         std::mem::take(&mut self.state().submitted)
     }
 
-    fn state(&self) -> MutexGuard<'_, MemoryShards> {
+    fn state(&self) -> MutexGuard<'_, MemoryState> {
         self.state.lock().unwrap()
     }
 
-    fn request<T: Send + 'static>(
-        &self,
-        execute: impl FnOnce(&mut [Kv]) -> T,
-    ) -> BoxFuture<'static, Result<T, BackendError>> {
+    fn request<T>(&self, execute: impl FnOnce(&mut Kv) -> T) -> Result<T, BackendError> {
         let mut state = self.state();
-        ready(state.failures.pop_front().map_or_else(|| Ok(execute(&mut state.stores)), Err))
-            .boxed()
+        state.failures.pop_front().flatten().map_or_else(|| Ok(execute(&mut state.store)), Err)
+    }
+
+    pub fn transact(&self, txn: &Txn) -> TxnResult {
+        assert!(txn.op_count() > 0, "a transaction has a key");
+        self.state().submitted.push(txn.clone());
+        self.request(|store| {
+            let Some(clear) = txn.as_clear() else { return apply(store, txn.clone()) };
+            // The store itself would clear the other shards too.
+            let keys = store.iter().map(|(key, ..)| key).filter(|key| clear.covers(key));
+            let ops = keys.map(|key| TxnOp::new(key, OpKind::Delete)).collect();
+            apply(store, Txn { guards: Vec::new(), ops });
+            apply(store, TxnOp::new(txn.ops[0].key.clone(), OpKind::Read).into())
+        })
+    }
+}
+
+fn apply(store: &mut Kv, txn: Txn) -> TxnReply {
+    match store.apply(Index(1), &KvCommand::Batch(vec![txn])) {
+        KvReply::Batch(mut replies) => replies.remove(0),
+        other => panic!("not the reply to a batch: {other:?}"),
     }
 }
 
 impl Backend for MemoryBackend {
     fn shards(&self) -> u32 {
-        self.state().stores.len() as u32
+        self.owners.len() as u32
     }
 
-    /// Panics if a protocol submits a transaction that the contract forbids, or that is too large.
-    fn submit(&self, txn: Txn) -> TxnFuture {
-        let shard_of = |key: &Bytes| shard_of_slot(slot_of(key), self.shards());
-        let shard = shard_of(txn.keys().next().expect("a transaction has a key"));
-        assert!(txn.keys().all(|key| shard_of(key) == shard), "keys of several shards: {txn:?}");
-        self.state().submitted.push(txn.clone());
-        let command = KvCommand::Batch(vec![txn]);
-        command.admit().expect("a transaction is within the limits");
-        self.request(|stores| match stores[shard as usize].apply(Index(1), &command) {
-            KvReply::Batch(mut replies) => replies.remove(0),
-            other => panic!("not the reply to a batch: {other:?}"),
-        })
+    /// Panics if a protocol submits a batch that the contract forbids.
+    fn execute(&self, batch: Vec<Txn>) -> BatchFuture<'_> {
+        KvCommand::Batch(batch.clone()).admit().expect("a batch is within the limits");
+        self.state().batches.push(batch.len());
+        let results = batch.iter().take(self.longest_prefix).map(|txn| self.transact(txn));
+        let results = results.collect();
+        ready(BatchOutcome::new(batch, results)).boxed()
     }
 
     fn keys(
@@ -119,19 +156,20 @@ impl Backend for MemoryBackend {
         after: Option<Bytes>,
         limit: u64,
     ) -> BoxFuture<'_, Result<(Vec<Bytes>, bool), BackendError>> {
-        self.request(|stores| {
-            let all = stores.iter().flat_map(Kv::iter).map(|(key, ..)| key);
+        let page = self.request(|store| {
+            let all = store.iter().map(|(key, ..)| key);
             let wanted = |key: &Bytes| key.starts_with(&prefix) && Some(key) > after.as_ref();
             let mut keys: Vec<Bytes> = all.filter(wanted).collect();
             keys.sort();
             let has_more = keys.len() as u64 > limit;
             keys.truncate(limit as usize);
             (keys, has_more)
-        })
+        });
+        ready(page).boxed()
     }
 
     fn count(&self) -> BoxFuture<'_, Result<u64, BackendError>> {
-        self.request(|stores| stores.iter().map(|store| store.len() as u64).sum())
+        ready(self.request(|store| store.len() as u64)).boxed()
     }
 
     fn unix_millis(&self) -> u64 {

@@ -1,45 +1,35 @@
 //! The store of the cluster, as the protocols see it from this node.
 
+use super::attempt::describe;
 use super::clock::GroupClock;
-use super::lane::{Lane, REPLY_TIMEOUT, describe};
-use super::observer::RequestObserver;
+use super::lanes::Lanes;
 use super::topology::Topology;
 use crate::client::ClientError;
 use crate::gateway::Context;
 use crate::gateway::http::Access;
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use kvapi::{MAX_BATCH_BYTES, MAX_BATCH_OPS, MAX_KEY, MAX_VALUE, Txn, shard_of_slot, slot_of};
+use kvapi::Txn;
 use protocols::{
-    Backend, BackendError, ClusterHealth, Endpoint, Permission, ShardOwner, TxnFuture,
+    Backend, BackendError, BatchFuture, ClusterHealth, Endpoint, Permission, ShardOwner,
 };
-use std::future::ready;
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Instant, SystemTime};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 /// What the backends of all protocols share.
 pub struct NodeStore {
     context: Arc<Context>,
-    /// One for each shard.
-    lanes: Vec<Lane>,
+    lanes: Lanes,
     pub topology: Arc<Topology>,
     clock: Arc<GroupClock>,
 }
 
 impl NodeStore {
-    /// Starts the lanes and the updates of the topology and the clock in `tasks`.
+    /// Starts the lanes, and the updates of the topology and the clock in `tasks`.
     pub fn start(context: Arc<Context>, shards: u32, tasks: &mut JoinSet<()>) -> NodeStore {
-        let memory = Arc::default();
-        let start_lane = |shard| {
-            let (lane, backlog) = Lane::new(&memory, REPLY_TIMEOUT);
-            let (metrics, load) = (context.metrics.clone(), context.load.clone());
-            let (observer, context) = (RequestObserver::new(metrics, load, shard), context.clone());
-            tasks.spawn(async move { backlog.run(&context.client, observer).await });
-            lane
-        };
-        let lanes = (0..shards).map(start_lane).collect();
+        let lanes = Lanes::start(context.clone(), shards);
         let topology = Arc::new(Topology::new(context.own.clone(), shards));
         tasks.spawn(topology.clone().update_on_demand(context.clone()));
         let clock = Arc::new(GroupClock::new(context.clone()));
@@ -88,17 +78,11 @@ impl NodeBackend {
 
 impl Backend for NodeBackend {
     fn shards(&self) -> u32 {
-        self.store.lanes.len() as u32
+        self.store.lanes.shards()
     }
 
-    fn submit(&self, txn: Txn) -> TxnFuture {
-        let lane = checked_shard(&txn, self.shards()).map(|shard| &self.store.lanes[shard]);
-        let command = super::observer::command_name(&txn);
-        lane.and_then(|lane| lane.submit(txn, self.interface, command)).unwrap_or_else(|reason| {
-            let metrics = &self.store.context.metrics;
-            metrics.record_request(self.interface, command, "refused", Duration::ZERO);
-            Box::pin(ready(Err(BackendError::NotExecuted(reason))))
-        })
+    fn execute(&self, batch: Vec<Txn>) -> BatchFuture<'_> {
+        Box::pin(self.store.lanes.execute(batch, self.interface))
     }
 
     fn keys(
@@ -160,47 +144,4 @@ impl Backend for NodeBackend {
 
 pub fn unix_millis() -> u64 {
     SystemTime::UNIX_EPOCH.elapsed().map_or(0, |elapsed| elapsed.as_millis() as u64)
-}
-
-/// Returns the shard of a transaction, or why a group would refuse the transaction. The group would
-/// refuse its whole batch, with the transactions of other clients.
-fn checked_shard(txn: &Txn, shards: u32) -> Result<usize, String> {
-    let longest_value = txn.ops.iter().filter_map(|op| op.kind.value()).map(Bytes::len).max();
-    let limits = [
-        ("a key", txn.keys().map(Bytes::len).max().unwrap_or(0), MAX_KEY, "bytes"),
-        ("a value", longest_value.unwrap_or(0), MAX_VALUE, "bytes"),
-        ("the transaction", txn.size(), MAX_BATCH_BYTES, "bytes"),
-        ("the transaction", txn.op_count(), MAX_BATCH_OPS, "operations"),
-    ];
-    if let Some((what, size, limit, unit)) = limits.iter().find(|(_, size, max, _)| size > max) {
-        return Err(format!("{what} has {size} {unit}, and the limit is {limit}"));
-    }
-    let mut of_keys = txn.keys().map(|key| shard_of_slot(slot_of(key), shards));
-    let shard = of_keys.next().filter(|first| of_keys.all(|other| other == *first));
-    shard.map(|shard| shard as usize).ok_or_else(|| "the keys are not in one shard".into())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use kvapi::{OpKind, TxnOp};
-
-    #[test]
-    fn a_transaction_that_would_fail_its_batch_is_refused_alone() {
-        let check = |ops| checked_shard(&Txn { guards: Vec::new(), ops }, 16);
-        let set = |bytes| TxnOp::new("a", OpKind::set(vec![0; bytes]));
-        assert_eq!(check(vec![set(MAX_VALUE), TxnOp::get("{a}b")]), Ok(15));
-        assert_eq!(check(vec![TxnOp::get("a"); MAX_BATCH_OPS]), Ok(15));
-        for (ops, expected) in [
-            (vec![TxnOp::get(vec![0; MAX_KEY + 1])], "a key has 1025 bytes"),
-            (vec![set(MAX_VALUE + 1)], "a value has 1048577 bytes"),
-            (vec![set(MAX_VALUE); 4], "the transaction has 4194308 bytes"),
-            (vec![TxnOp::get("a"); MAX_BATCH_OPS + 1], "the transaction has 4097 operations"),
-            (vec![TxnOp::get("a"), TxnOp::get("b")], "the keys are not in one shard"),
-            (Vec::new(), "the keys are not in one shard"),
-        ] {
-            let error = check(ops).unwrap_err();
-            assert!(error.starts_with(expected), "{error}");
-        }
-    }
 }

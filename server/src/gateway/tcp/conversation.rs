@@ -1,7 +1,7 @@
 //! Moves the bytes of one connection between its socket and its protocol.
 //!
 //! The next commands are executed only after the socket has taken the last replies. So a client
-//! that reads slowly holds only the results of one window of commands, which `lane` counts.
+//! that reads slowly holds only the results of one window of commands, which `memory` counts.
 //!
 //! But many clients send a whole pipeline before they read the first reply. If the node only waited
 //! for such a client, both would wait forever. Therefore the node *reads ahead* while it cannot
@@ -28,6 +28,8 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 /// The usual size of a read, in bytes.
 const CHUNK: usize = 16 << 10;
+/// The size of a read in a long pipeline. The commands of one read share a round trip to the store.
+const LONG_READ: usize = 4 * CHUNK;
 /// How far a connection reads ahead: 64 MiB.
 pub const READ_AHEAD_CHUNKS: usize = (64 << 20) / CHUNK;
 /// A connection that waits for its client keeps no larger buffers than this, in bytes.
@@ -51,6 +53,8 @@ pub struct Conversation<'a, T> {
     auth_deadline: Option<Instant>,
     /// The bytes of replies since the client has left.
     discarded: usize,
+    /// Whether the last read has filled the buffer, so that more input is probably waiting.
+    has_filled_input: bool,
 }
 
 impl<'a, T: AsyncRead + AsyncWrite + Unpin> Conversation<'a, T> {
@@ -62,6 +66,7 @@ impl<'a, T: AsyncRead + AsyncWrite + Unpin> Conversation<'a, T> {
             unread,
             auth_deadline: None,
             discarded: 0,
+            has_filled_input: false,
         }
     }
 
@@ -116,19 +121,26 @@ impl<'a, T: AsyncRead + AsyncWrite + Unpin> Conversation<'a, T> {
 
     /// Appends to `input`. Returns the number of new bytes, which is 0 after the end of the input.
     async fn receive(&mut self, input: &mut BytesMut) -> io::Result<usize> {
-        while let Some((chunk, _permit)) = self.ahead.pop_front() {
-            if !chunk.is_empty() {
-                input.extend_from_slice(&chunk);
-                return Ok(chunk.len());
-            }
+        let before = input.len();
+        while input.len() - before < LONG_READ
+            && let Some((chunk, _permit)) = self.ahead.pop_front()
+        {
+            input.extend_from_slice(&chunk);
         }
-        if input.capacity() - input.len() < CHUNK / 4 {
+        if input.len() > before {
+            return Ok(input.len() - before);
+        }
+        if self.has_filled_input {
+            input.reserve(LONG_READ);
+        } else if input.capacity() - input.len() < CHUNK / 4 {
             input.reserve(CHUNK);
         }
-        match self.auth_deadline {
+        let received = match self.auth_deadline {
             Some(deadline) => timeout_at(deadline, self.stream.read_buf(input)).await?,
             None => self.stream.read_buf(input).await,
-        }
+        };
+        self.has_filled_input = input.len() == input.capacity() && self.auth_deadline.is_none();
+        received
     }
 
     async fn send_or_discard(&mut self, output: &[u8]) -> io::Result<()> {

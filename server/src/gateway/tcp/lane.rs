@@ -1,337 +1,247 @@
-//! A lane executes the transactions of one shard, from all connections of a node.
+//! A lane merges the windows of several connections into batches.
 //!
-//! It has one batch in flight at a time. The transactions that arrive meanwhile form the next
-//! batch, which costs one request and one log entry. So batches grow with the load, transactions
-//! keep their order, and a node needs only one session in each shard.
+//! It has one batch in flight at a time. The windows that arrive meanwhile form the next batch. So
+//! batches grow with the load, and a lane needs only one session. Windows have no order among each
+//! other, because a connection waits for one window before it submits the next.
 //!
-//! The clerk repeats a batch under the same serial number. If the clerk gives up, the transactions
-//! fail: the lane never sends them again. Clients get their errors earlier: see [`REPLY_TIMEOUT`].
+//! A lane never waits for a locked key. It hands the windows of a blocked batch back, and each is
+//! then retried alone, with one of the lane's spare clerks.
 
-use super::observer::RequestObserver;
-use crate::client::disks::explain_refusal;
-use crate::client::{Client, ClientError};
-use futures::FutureExt;
+use super::attempt::{self, Attempt, BatchResult};
+use crate::client::{Clerk, Client};
 use kvapi::{MAX_BATCH_BYTES, MAX_BATCH_OPS, Txn, TxnReply};
-use protocols::{BackendError, TxnFuture};
 use std::collections::VecDeque;
-use std::ops::Range;
 use std::pin::{Pin, pin};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
-use tokio::time::timeout;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-/// Every transaction has a result after this time. redis-py sends a command again if it has no
-/// reply after 5 s, and the command would then be executed twice.
-pub const REPLY_TIMEOUT: Duration = Duration::from_secs(4);
-/// How often a lane with a slow batch looks for transactions that have reached the timeout.
-const TIMEOUT_INTERVAL: Duration = Duration::from_millis(250);
-/// The most memory for the transactions in all lanes of a node, in bytes.
-const MAX_QUEUED_IN_NODE: usize = 256 << 20;
-/// Less than that, so that an unavailable shard leaves room for the others.
-const MAX_QUEUED_IN_LANE: usize = MAX_QUEUED_IN_NODE / 2;
-/// The approximate memory of a queued operation besides its key and value, in bytes.
-const OP_OVERHEAD: usize = 384;
-/// The most memory for the values in results that their connections have not taken yet, in bytes.
-const MAX_UNREAD: usize = 256 << 20;
-/// A result with fewer bytes of values does not count: a connection holds only 64 results.
-const SMALL_RESULT: usize = 4 << 10;
+/// A lane whose batch has been in flight this long is *stalled*. It then looks for windows that
+/// have reached their deadlines, at the same interval.
+pub const STALL_TIME: Duration = Duration::from_millis(100);
+/// How many windows of a lane are retried at a time. Each clerk has a session, and a shard evicts
+/// sessions if it has too many.
+const SPARE_CLERKS: usize = 8;
+/// The pause between two retries doubles from the first of these to the second.
+const RETRY_PAUSES: [Duration; 2] = [Duration::from_millis(1), Duration::from_millis(128)];
+/// No retry begins with less time left. A server may hold a blocked transaction for a while, and a
+/// write would have an unknown outcome if the deadline came first.
+const RETRY_TIME: Duration = Duration::from_millis(500);
 
-type TxnResult = Result<TxnReply, BackendError>;
-
-/// The memory that all lanes of a node share.
-pub struct LaneMemory {
-    /// The bytes of all queued transactions.
-    queued: AtomicUsize,
-    /// One permit for each byte of [`MAX_UNREAD`].
-    unread: Arc<Semaphore>,
+/// A window without a result.
+struct QueuedWindow {
+    txns: Vec<Txn>,
+    deadline: Instant,
+    reply: oneshot::Sender<(Vec<Txn>, Attempt)>,
 }
 
-impl Default for LaneMemory {
-    fn default() -> LaneMemory {
-        LaneMemory { queued: AtomicUsize::new(0), unread: Arc::new(Semaphore::new(MAX_UNREAD)) }
+impl QueuedWindow {
+    fn answer(self, attempt: impl FnOnce(&[Txn]) -> Attempt) {
+        let attempt = attempt(&self.txns);
+        // The connection may have ended.
+        _ = self.reply.send((self.txns, attempt));
+    }
+
+    fn answer_unsent(self) {
+        let reason = "earlier requests took too long; retry later";
+        self.answer(|txns| Attempt::not_executed(txns, reason));
     }
 }
 
-impl LaneMemory {
-    /// Counts the values of a result until the permit is dropped. If there is no room, replaces the
-    /// result with an error.
-    fn hold(&self, txn: &Txn, result: TxnResult) -> (TxnResult, Option<OwnedSemaphorePermit>) {
-        let Ok(TxnReply::Committed(results)) = &result else { return (result, None) };
-        let bytes: usize = results.iter().flat_map(|it| &it.value).map(|value| value.len()).sum();
-        if bytes < SMALL_RESULT {
-            return (result, None);
-        }
-        let reason = "this node holds too many replies that clients have not read; retry later";
-        match self.unread.clone().try_acquire_many_owned(bytes as u32) {
-            Ok(permit) => (result, Some(permit)),
-            Err(_) if txn.is_read_only() => (Err(BackendError::NotExecuted(reason.into())), None),
-            Err(_) => (Err(BackendError::Unknown), None),
-        }
-    }
-}
-
-/// What the metrics need to know about a transaction.
-pub struct Submission {
-    pub txn: Txn,
-    pub interface: &'static str,
-    pub command: &'static str,
-    pub since: Instant,
-}
-
-struct QueuedTxn {
-    submission: Submission,
-    /// `None` if the transaction has timed out in the batch that is still in flight.
-    reply: Option<oneshot::Sender<(TxnResult, Option<OwnedSemaphorePermit>)>>,
-}
-
-/// Counts the memory of queued transactions.
-struct QueuedBytes {
-    in_lane: AtomicUsize,
-    in_node: Arc<LaneMemory>,
-}
-
-impl QueuedBytes {
-    fn of(txn: &Txn) -> usize {
-        txn.content_bytes() + txn.op_count() * OP_OVERHEAD
-    }
-
-    /// Counts these bytes and returns true, unless they exceed a limit.
-    fn reserve(&self, bytes: usize) -> bool {
-        let in_lane = self.in_lane.fetch_add(bytes, Ordering::Relaxed) + bytes;
-        let in_node = self.in_node.queued.fetch_add(bytes, Ordering::Relaxed) + bytes;
-        let fits = in_lane <= MAX_QUEUED_IN_LANE && in_node <= MAX_QUEUED_IN_NODE;
-        if !fits {
-            self.release(bytes);
-        }
-        fits
-    }
-
-    fn release(&self, bytes: usize) {
-        self.in_lane.fetch_sub(bytes, Ordering::Relaxed);
-        self.in_node.queued.fetch_sub(bytes, Ordering::Relaxed);
-    }
+/// A window of the batch in flight.
+struct SentWindow {
+    /// The number of its transactions.
+    len: usize,
+    /// `None` if it has reached its deadline.
+    window: Option<QueuedWindow>,
 }
 
 /// The end of a lane that connections use.
 pub struct Lane {
-    arrivals: mpsc::UnboundedSender<QueuedTxn>,
-    bytes: Arc<QueuedBytes>,
+    arrivals: mpsc::UnboundedSender<QueuedWindow>,
+    is_stalled: Arc<AtomicBool>,
+    /// See [`super::memory::WindowMemory::reserve`].
+    pub queued_bytes: AtomicUsize,
+    /// The idle ones of the clerks for retries.
+    spare_clerks: Mutex<Vec<Clerk>>,
+    /// One permit for each of [`SPARE_CLERKS`].
+    retries: Semaphore,
 }
 
 impl Lane {
-    /// A transaction waits at most `timeout` for its result.
-    pub fn new(memory: &Arc<LaneMemory>, timeout: Duration) -> (Lane, LaneBacklog) {
+    pub fn new() -> (Lane, LaneBacklog) {
         let (sender, arrivals) = mpsc::unbounded_channel();
-        let in_node = memory.clone();
-        let bytes = Arc::new(QueuedBytes { in_lane: AtomicUsize::new(0), in_node });
-        let lane = Lane { arrivals: sender, bytes: bytes.clone() };
-        (
-            lane,
-            LaneBacklog {
-                arrivals,
-                waiting: VecDeque::new(),
-                next_batch_len: usize::MAX,
-                out_of_space: BackendError::no_room(),
-                bytes,
-                timeout,
-            },
-        )
+        let lane = Lane {
+            arrivals: sender,
+            is_stalled: Arc::default(),
+            queued_bytes: AtomicUsize::new(0),
+            spare_clerks: Mutex::default(),
+            retries: Semaphore::new(SPARE_CLERKS),
+        };
+        let is_stalled = lane.is_stalled.clone();
+        (lane, LaneBacklog { arrivals, waiting: VecDeque::new(), sent: Vec::new(), is_stalled })
     }
 
-    /// Queues a transaction that fits into a batch. The transaction is executed even if the caller
-    /// drops the future. Fails with the reason if the lane is full.
+    /// See [`STALL_TIME`].
+    pub fn is_stalled(&self) -> bool {
+        self.is_stalled.load(Relaxed)
+    }
+
+    /// Queues a window that fits into a batch. The future returns the window with the result,
+    /// at most [`STALL_TIME`] after the deadline.
     pub fn submit(
         &self,
-        txn: Txn,
-        interface: &'static str,
-        command: &'static str,
-    ) -> Result<TxnFuture, String> {
-        if !self.bytes.reserve(QueuedBytes::of(&txn)) {
-            return Err("this node has too many requests in progress; retry later".into());
+        txns: Vec<Txn>,
+        deadline: Instant,
+    ) -> impl Future<Output = (Vec<Txn>, Attempt)> + use<> {
+        let (reply, result) = oneshot::channel();
+        _ = self.arrivals.send(QueuedWindow { txns, deadline, reply });
+        async { result.await.expect("a lane answers each window, and outlives the connections") }
+    }
+
+    /// Sends a window without others until it is no longer blocked, or its time is up.
+    pub async fn send_alone(&self, client: &Client, window: &[Txn], deadline: Instant) -> Attempt {
+        let [mut pause, longest_pause] = RETRY_PAUSES;
+        let last_start = deadline - RETRY_TIME;
+        while Instant::now() < last_start
+            && let Ok(permit) = timeout_at(last_start, self.retries.acquire()).await
+        {
+            let idle = labrpc::lock(&self.spare_clerks).pop();
+            let mut clerk = idle.unwrap_or_else(|| client.create_clerk());
+            let result =
+                timeout_at(deadline, attempt::send(client, &mut clerk, window.into())).await;
+            labrpc::lock(&self.spare_clerks).push(clerk);
+            drop(permit);
+            match result {
+                Ok(Ok(None)) => sleep(pause).await,
+                Ok(Ok(Some(replies))) => {
+                    return Attempt::Finished(replies.into_iter().map(Ok).collect());
+                }
+                Ok(Err(error)) => return Attempt::failed(window, &error),
+                Err(_) => return Attempt::unanswered(window),
+            }
+            pause = longest_pause.min(2 * pause);
         }
-        let (is_read_only, (reply, result)) = (txn.is_read_only(), oneshot::channel());
-        let submission = Submission { txn, interface, command, since: Instant::now() };
-        let stopped = || String::from("the node is stopping");
-        self.arrivals.send(QueuedTxn { submission, reply: Some(reply) }).map_err(|_| stopped())?;
-        Ok(Box::pin(result.map(move |result| match result {
-            Ok((result, _permit)) => result,
-            Err(_) if is_read_only => Err(BackendError::NotExecuted(stopped())),
-            Err(_) => Err(BackendError::Unknown),
-        })))
+        Attempt::Blocked
     }
 }
 
-/// The end of a lane that executes the transactions.
+/// The end of a lane that sends the batches.
 pub struct LaneBacklog {
-    arrivals: mpsc::UnboundedReceiver<QueuedTxn>,
-    /// The transactions without a result, oldest first. The batch in flight is at the front.
-    waiting: VecDeque<QueuedTxn>,
-    /// The most transactions in the next batch.
-    next_batch_len: usize,
-    /// The error for the latest refusal for lack of disk space.
-    out_of_space: BackendError,
-    bytes: Arc<QueuedBytes>,
-    timeout: Duration,
+    arrivals: mpsc::UnboundedReceiver<QueuedWindow>,
+    /// The windows for the next batches, oldest first.
+    waiting: VecDeque<QueuedWindow>,
+    sent: Vec<SentWindow>,
+    is_stalled: Arc<AtomicBool>,
 }
 
 impl LaneBacklog {
-    /// Executes batches as long as the [`Lane`] exists.
-    pub async fn run(mut self, client: &Client, mut observer: RequestObserver) {
+    /// Sends batches as long as the [`Lane`] exists.
+    pub async fn run(mut self, client: &Client) {
         let mut clerk = client.create_clerk();
         loop {
             if self.waiting.is_empty() {
                 // A burst must not leave a large queue in every lane.
                 self.waiting.shrink_to(256);
+                self.sent.shrink_to(256);
                 let Some(first) = self.arrivals.recv().await else { return };
                 self.waiting.push_back(first);
             }
-            // The connections that have input by now add their transactions to this batch.
+            // The connections that have input by now add their windows to this batch.
             tokio::task::yield_now().await;
-            let mut batch = self.next_batch(Instant::now(), &observer);
-            if batch.is_empty() {
-                continue;
+            let batch = self.next_batch(Instant::now());
+            if !batch.is_empty() {
+                let result = self.supervise(pin!(attempt::send(client, &mut clerk, batch))).await;
+                self.finish_batch(result);
             }
-            let sent = batch.len();
-            let executing = async {
-                // The clients of memcached keep the revisions of values, also through a restore.
-                let incarnation = client.incarnation().await?;
-                batch.iter_mut().for_each(|txn| incarnation.resolve_uniques(txn));
-                let (group, mut replies) = client.transact_with(&mut clerk, batch).await?;
-                replies.iter_mut().for_each(|reply| incarnation.issue_uniques(reply));
-                Ok((group, replies))
-            };
-            let result = self.supervise(pin!(executing), sent, &observer).await;
-            observer.group = result.as_ref().map(|(group, _)| *group).ok().or(observer.group);
-            let result = result.map(|(_, replies)| replies);
-            if matches!(&result, Err(ClientError::TooLarge(it)) if it.is_lack_of_room()) {
-                let op = self.waiting.iter().find_map(|queued| queued.submission.txn.ops.first());
-                let key = op.map(|op| op.key.clone()).unwrap_or_default();
-                self.out_of_space = BackendError::NotExecuted(explain_refusal(client, &key).await);
-            }
-            self.finish_batch(sent, result, &observer);
         }
     }
 
-    /// Waits for a batch of `sent` transactions, and meanwhile answers those that time out.
-    async fn supervise<T>(
-        &mut self,
-        mut batch: Pin<&mut impl Future<Output = T>>,
-        sent: usize,
-        observer: &RequestObserver,
-    ) -> T {
+    /// Waits for the batch, and meanwhile answers the windows that reach their deadlines.
+    async fn supervise<T>(&mut self, mut batch: Pin<&mut impl Future<Output = T>>) -> T {
         loop {
-            match timeout(TIMEOUT_INTERVAL, &mut batch).await {
+            let result = timeout(STALL_TIME, &mut batch).await;
+            self.is_stalled.store(result.is_err(), Relaxed);
+            match result {
                 Ok(result) => return result,
-                Err(_) => self.time_out(sent, Instant::now(), observer),
+                Err(_) => self.time_out(Instant::now()),
             }
         }
     }
 
-    /// Answers the transactions that have waited too long. The first `sent` ones stay in the queue
-    /// until their batch ends.
-    fn time_out(&mut self, sent: usize, now: Instant, observer: &RequestObserver) {
+    /// Answers the windows that have reached their deadlines.
+    fn time_out(&mut self, now: Instant) {
         while let Ok(arrived) = self.arrivals.try_recv() {
             self.waiting.push_back(arrived);
         }
-        let timeout = self.timeout;
-        let is_late = |queued: &QueuedTxn| now - queued.submission.since > timeout;
-        for queued in self.waiting.iter_mut().take(sent).filter(|it| is_late(it)) {
-            let Some(reply) = queued.reply.take() else { continue };
-            let result = Err(match queued.submission.txn.is_read_only() {
-                true => BackendError::NotExecuted(describe(&ClientError::ReadTimeout)),
-                false => BackendError::Unknown,
+        let is_late = |window: &QueuedWindow| window.deadline <= now;
+        for sent in &mut self.sent {
+            if let Some(late) = sent.window.take_if(|window| is_late(window)) {
+                late.answer(Attempt::unanswered);
+            }
+        }
+        if self.waiting.iter().any(is_late) {
+            let (late, others): (VecDeque<_>, _) = self.waiting.drain(..).partition(is_late);
+            self.waiting = others;
+            late.into_iter().for_each(QueuedWindow::answer_unsent);
+        }
+    }
+
+    /// Returns a copy of as many windows as fit into a batch. The cluster may execute only a prefix.
+    fn next_batch(&mut self, now: Instant) -> Vec<Txn> {
+        self.time_out(now);
+        let mut batch = Vec::with_capacity(self.waiting.len());
+        let mut ops = 0;
+        let mut bytes = 0;
+        while let Some(window) = self.waiting.pop_front_if(|window| {
+            ops += window.txns.iter().map(Txn::op_count).sum::<usize>();
+            bytes += window.txns.iter().map(Txn::size).sum::<usize>();
+            batch.is_empty() || (ops <= MAX_BATCH_OPS && bytes <= MAX_BATCH_BYTES)
+        }) {
+            batch.extend_from_slice(&window.txns);
+            self.sent.push(SentWindow { len: window.txns.len(), window: Some(window) });
+        }
+        batch
+    }
+
+    /// Answers the windows of the batch in flight.
+    fn finish_batch(&mut self, result: BatchResult) {
+        let is_shared = self.sent.len() > 1;
+        let error = match result {
+            Ok(Some(replies)) => return self.distribute(replies),
+            Ok(None) => None,
+            // A window must not get the refusal that another one has caused.
+            Err(error) if is_shared && error.refuses_first_transaction() => None,
+            Err(error) => Some(error),
+        };
+        for window in self.sent.drain(..).filter_map(|sent| sent.window) {
+            window.answer(|txns| match &error {
+                Some(error) => Attempt::failed(txns, error),
+                None => Attempt::Blocked,
             });
-            observer.record_outcome(&queued.submission, &result, now);
-            _ = reply.send((result, None));
         }
-        let late = self.waiting.iter().skip(sent).take_while(|it| is_late(it)).count();
-        let reason = "earlier requests for the shard took too long; retry later";
-        self.answer(sent..sent + late, observer, |_| Err(BackendError::NotExecuted(reason.into())));
     }
 
-    /// Fails the transactions that have waited too long. Then returns copies of as many
-    /// transactions as fit into a batch: the group may execute only some of them.
-    fn next_batch(&mut self, now: Instant, observer: &RequestObserver) -> Vec<Txn> {
-        self.time_out(0, now, observer);
-        let (mut ops, mut bytes) = (0, 0);
-        let all = self.waiting.iter().map(|queued| &queued.submission.txn);
-        let fitting = all.clone().take_while(|txn| {
-            (ops, bytes) = (ops + txn.op_count(), bytes + txn.size());
-            ops <= MAX_BATCH_OPS && bytes <= MAX_BATCH_BYTES
-        });
-        let most = std::mem::replace(&mut self.next_batch_len, usize::MAX);
-        all.take(fitting.count().min(most)).cloned().collect()
-    }
-
-    /// Answers the `sent` transactions of a batch. Those that the group has left out stay queued.
-    fn finish_batch(
-        &mut self,
-        sent: usize,
-        result: Result<Vec<TxnReply>, ClientError>,
-        observer: &RequestObserver,
-    ) {
-        match result {
-            Ok(replies) => {
-                let (executed, mut replies) = (replies.len().min(sent), replies.into_iter());
-                self.answer(0..executed, observer, |_| replies.next().ok_or(BackendError::Unknown));
+    /// Gives each window its replies. Those that the cluster has left out begin the next batch.
+    fn distribute(&mut self, replies: Vec<TxnReply>) {
+        let mut replies = replies.into_iter();
+        let mut left_out = Vec::new();
+        for (nth, SentWindow { len, window }) in self.sent.drain(..).enumerate() {
+            let own = Vec::from_iter(replies.by_ref().take(len).map(Ok));
+            let Some(window) = window else { continue };
+            // The keys of a memcached `get` are read at one instant, even if the values of other
+            // windows have filled the reply.
+            let is_torn = nth > 0 && own.len() < len && window.txns.iter().all(Txn::is_read_only);
+            if own.is_empty() || is_torn {
+                left_out.push(window);
+            } else {
+                window.answer(|_| Attempt::Finished(own));
             }
-            Err(ClientError::TooLarge(it)) if it.is_lack_of_room() => {
-                self.refuse_data(sent, observer)
-            }
-            Err(error) => self.answer(0..sent, observer, |txn| {
-                Err(match (error.may_have_executed(), txn.is_read_only()) {
-                    (true, false) => BackendError::Unknown,
-                    (true, true) => BackendError::NotExecuted(describe(&ClientError::ReadTimeout)),
-                    (false, _) => BackendError::NotExecuted(describe(&error)),
-                })
-            }),
         }
+        left_out.into_iter().rev().for_each(|window| self.waiting.push_front(window));
     }
-
-    /// Refuses those of the `sent` transactions that add data. The others become the next batch,
-    /// without newer ones, which could get it refused again.
-    fn refuse_data(&mut self, sent: usize, observer: &RequestObserver) {
-        let adds = |queued: &QueuedTxn| shardlab::adds_data(&queued.submission.txn);
-        let batch = &mut self.waiting.make_contiguous()[..sent];
-        batch.sort_by_key(|queued| !adds(queued));
-        let refused = batch.partition_point(adds);
-        self.next_batch_len = if refused < sent { sent - refused } else { usize::MAX };
-        let error = self.out_of_space.clone();
-        self.answer(0..refused, observer, |_| Err(error.clone()));
-    }
-
-    /// Removes the transactions at these positions, and gives each one its result.
-    fn answer(
-        &mut self,
-        positions: Range<usize>,
-        observer: &RequestObserver,
-        mut result_of: impl FnMut(&Txn) -> TxnResult,
-    ) {
-        if positions.is_empty() {
-            return;
-        }
-        let now = Instant::now();
-        let answered = self.waiting.range(positions.clone()).map(|queued| &queued.submission);
-        // Before the replies, after which clients send their next requests.
-        self.bytes.release(answered.clone().map(|it| QueuedBytes::of(&it.txn)).sum());
-        observer.record_load(answered, now);
-        for QueuedTxn { submission, reply } in self.waiting.drain(positions) {
-            let result = result_of(&submission.txn);
-            let Some(reply) = reply else { continue };
-            let result = self.bytes.in_node.hold(&submission.txn, result);
-            observer.record_outcome(&submission, &result.0, now);
-            // The connection may have ended.
-            let _ = reply.send(result);
-        }
-    }
-}
-
-/// The reason for a [`BackendError::NotExecuted`], whose text adds the first words.
-pub fn describe(error: &ClientError) -> String {
-    let text = error.to_string();
-    text.trim_start_matches("not executed: ").trim_start_matches("outcome unknown: ").into()
 }
 
 #[cfg(test)]

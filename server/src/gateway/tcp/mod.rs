@@ -4,15 +4,19 @@
 //! * `listener`: accepts connections; `conversation`: moves the bytes of one connection;
 //! * `services`: what each port does with these bytes;
 //! * `backend`: the store, as the protocols see it;
-//! * `lane`: combines the transactions of all connections into batches;
-//! * `observer`: counts them in the metrics and in the load;
+//! * `lanes`: chooses a lane for each window of commands; `lane`: merges windows into batches;
+//! * `attempt`: sends a batch; `memory`: bounds the windows and their results;
+//! * `observer`: counts transactions in the metrics and in the load;
 //! * `topology`: the owners of the shards, and the live nodes.
 
+mod attempt;
 mod backend;
 mod clock;
 mod conversation;
 mod lane;
+mod lanes;
 mod listener;
+mod memory;
 mod observer;
 mod services;
 mod topology;

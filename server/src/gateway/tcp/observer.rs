@@ -1,60 +1,60 @@
-//! Counts the transactions of a lane in the metrics and in the load of its shard, with the same
-//! names as the requests over HTTP.
+//! Counts transactions in the metrics and in the load of their shards, with the same names as the
+//! requests over HTTP.
 
-use super::lane::Submission;
-use crate::cluster::load::LoadRecorder;
-use crate::metrics::Metrics;
+use crate::gateway::Context;
 use kvapi::{OpKind, OpResult, OpStatus, Txn, TxnReply};
-use protocols::BackendError;
-use shardlab::shardmaster::GroupId;
-use std::sync::Arc;
-use std::time::Instant;
+use protocols::{BackendError, TxnResult};
+use shardlab::shardmaster::shard_of;
+use std::time::Duration;
 
-pub struct RequestObserver {
-    metrics: Arc<Metrics>,
-    load: LoadRecorder,
-    shard: u32,
-    /// The group that has last executed a batch of the shard.
-    pub group: Option<GroupId>,
+pub struct RequestObserver<'a> {
+    pub context: &'a Context,
+    /// The name of the protocol in the metrics.
+    pub interface: &'static str,
 }
 
-impl RequestObserver {
-    pub fn new(metrics: Arc<Metrics>, load: LoadRecorder, shard: u32) -> RequestObserver {
-        RequestObserver { metrics, load, shard, group: None }
+impl RequestObserver<'_> {
+    /// Counts the transactions that have a result.
+    pub fn record(&self, window: &[Txn], results: &[TxnResult], elapsed: Duration) {
+        for (txn, result) in window.iter().zip(results) {
+            let command = command_name(txn);
+            let outcome = match result {
+                Ok(TxnReply::Committed(results)) => match &results[..] {
+                    [only] => outcome_of(command, only),
+                    _ => "ok",
+                },
+                Ok(TxnReply::Aborted) => "condition_failed",
+                Err(BackendError::NotExecuted(_)) => "unavailable",
+                Err(BackendError::Refused(_)) => "refused",
+                Err(BackendError::Unknown) => "unknown",
+            };
+            self.context.metrics.record_request(self.interface, command, outcome, elapsed);
+        }
+        self.record_load(&window[..results.len()], elapsed);
+    }
+
+    /// Counts a window that the node has not queued.
+    pub fn record_refusal(&self, window: &[Txn]) {
+        for command in window.iter().map(command_name) {
+            self.context.metrics.record_request(self.interface, command, "refused", Duration::ZERO);
+        }
     }
 
     /// A transaction counts for its first key.
-    pub fn record_load<'a>(&self, answered: impl Iterator<Item = &'a Submission>, now: Instant) {
-        let Some(group) = self.group else { return };
+    fn record_load(&self, answered: &[Txn], elapsed: Duration) {
+        let Some(config) = self.context.client.known_configuration() else { return };
         // No client has chosen the key of a flush.
-        let answered = answered.filter(|submission| submission.txn.as_clear().is_none());
-        let requests = answered.filter_map(|Submission { txn, since, .. }| {
-            Some((&txn.keys().next()?[..], !txn.is_read_only(), now - *since))
+        let requests = answered.iter().filter(|txn| txn.as_clear().is_none()).filter_map(|txn| {
+            let key = txn.keys().next()?;
+            let shard = shard_of(key, config.shards.len() as u32);
+            Some((&key[..], shard.0, config.owner(shard)?, !txn.is_read_only()))
         });
-        self.load.record_all(self.shard, group, requests);
-    }
-
-    pub fn record_outcome(
-        &self,
-        Submission { interface, command, since, .. }: &Submission,
-        result: &Result<TxnReply, BackendError>,
-        now: Instant,
-    ) {
-        let outcome = match result {
-            Ok(TxnReply::Committed(results)) => match &results[..] {
-                [only] => outcome_of(command, only),
-                _ => "ok",
-            },
-            Ok(TxnReply::Aborted) => "condition_failed",
-            Err(BackendError::NotExecuted(_)) => "unavailable",
-            Err(BackendError::Unknown) => "unknown",
-        };
-        self.metrics.record_request(interface, command, outcome, now - *since);
+        self.context.load.record_all(requests, elapsed);
     }
 }
 
 /// The label `command` of a transaction.
-pub fn command_name(txn: &Txn) -> &'static str {
+fn command_name(txn: &Txn) -> &'static str {
     let [only] = &txn.ops[..] else { return "transaction" };
     match only.kind {
         OpKind::Read => "get",

@@ -4,12 +4,13 @@ use super::LocalClient;
 use crate::backend::MemoryBackend;
 use bytes::Bytes;
 use futures::FutureExt;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, ready};
 use kvapi::{MAX_VALUE, OpKind, Ttl, Txn, TxnOp};
 use protocols::memcached::MAX_LINE;
-use protocols::{Backend, BackendError, Endpoint, Permission, ShardOwner, TxnFuture};
-use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
-use std::sync::{Arc, Mutex};
+use protocols::{
+    Backend, BackendError, BatchFuture, BatchOutcome, Endpoint, Permission, ShardOwner,
+};
+use std::sync::Mutex;
 
 const NOW_MILLIS: u64 = 1_800_000_000_400;
 const UNKNOWN: &str = "SERVER_ERROR outcome unknown: the command may have been executed, or may \
@@ -20,15 +21,11 @@ const NOT_EXECUTED: &str = "SERVER_ERROR not executed: no leader\r\n";
 struct ObservedBackend {
     store: MemoryBackend,
     ops: Mutex<Vec<TxnOp>>,
-    /// The transactions whose results the connection has not asked for yet.
-    in_progress: Arc<AtomicUsize>,
-    most_in_progress: AtomicUsize,
 }
 
 impl ObservedBackend {
     fn new() -> ObservedBackend {
-        let (ops, in_progress, most_in_progress) = Default::default();
-        ObservedBackend { store: MemoryBackend::new(4), ops, in_progress, most_in_progress }
+        ObservedBackend { store: MemoryBackend::new(4), ops: Mutex::default() }
     }
 
     fn take_ops(&self) -> Vec<TxnOp> {
@@ -41,17 +38,18 @@ impl Backend for ObservedBackend {
         self.store.shards()
     }
 
-    fn submit(&self, txn: Txn) -> TxnFuture {
-        let [op] = &txn.ops[..] else { panic!("{txn:?} has not exactly one operation") };
-        self.ops.lock().unwrap().push(op.clone());
-        let in_progress = self.in_progress.clone();
-        self.most_in_progress.fetch_max(in_progress.fetch_add(1, SeqCst) + 1, SeqCst);
-        let result = match &op.key[..] {
-            b"unknown" => async { Err(BackendError::Unknown) }.boxed(),
-            b"refused" => async { Err(BackendError::NotExecuted("no leader".into())) }.boxed(),
-            _ => self.store.submit(txn),
-        };
-        result.inspect(move |_| _ = in_progress.fetch_sub(1, SeqCst)).boxed()
+    fn execute(&self, batch: Vec<Txn>) -> BatchFuture<'_> {
+        let results = batch.iter().map(|txn| {
+            let [op] = &txn.ops[..] else { panic!("{txn:?} has not exactly one operation") };
+            self.ops.lock().unwrap().push(op.clone());
+            match &op.key[..] {
+                b"unknown" => Err(BackendError::Unknown),
+                b"refused" => Err(BackendError::NotExecuted("no leader".into())),
+                _ => self.store.transact(txn),
+            }
+        });
+        let results = results.collect();
+        ready(BatchOutcome::new(batch, results)).boxed()
     }
 
     fn keys(
@@ -154,21 +152,38 @@ fn a_command_that_was_not_executed_gets_one_error() {
 #[test]
 fn a_failed_retrieval_submits_no_further_window_but_the_next_command_is_complete() {
     let backend = ObservedBackend::new();
-    let (mut client, keys) = (LocalClient::new(&backend), " a".repeat(200));
-    for (first, submitted) in [(format!("gat -1 refused{keys}"), 64), ("get refused".into(), 1)] {
+    let (mut client, keys) = (LocalClient::new(&backend), " a".repeat(3_000));
+    for (first, submitted) in [(format!("gat -1 refused{keys}"), 2_048), ("get refused".into(), 1)]
+    {
         let replies = client.say(&format!("{first}\r\nget{keys}\r\n"));
         assert_eq!(replies, [NOT_EXECUTED, "END\r\n"].concat());
-        assert_eq!(backend.take_ops().len(), submitted + 200);
+        assert_eq!(backend.take_ops().len(), submitted + 3_000);
     }
 }
 
 #[test]
 fn pipelines_and_long_lists_of_keys_are_submitted_in_windows() {
-    for commands in ["incr a 1\r\n".repeat(1_000), format!("get{}\r\n", " a".repeat(1_000))] {
-        let backend = ObservedBackend::new();
+    let get = |keys| format!("get{}\r\n", " a".repeat(keys));
+    let pipeline = |commands| "incr a 1\r\n".repeat(commands);
+    for (commands, batches) in [
+        (pipeline(2_000), vec![1_024, 976]),
+        (get(3_000), vec![2_048, 952]),
+        // The end of the window does not separate the keys.
+        (pipeline(1_023) + &get(1_024) + &get(1), vec![2_047, 1]),
+    ] {
+        let backend = MemoryBackend::new(4);
         LocalClient::new(&backend).say(&commands);
-        assert_eq!((backend.take_ops().len(), backend.most_in_progress.into_inner()), (1_000, 64));
+        assert_eq!(backend.batches(), batches);
     }
+}
+
+#[test]
+fn the_rest_of_a_batch_precedes_later_commands() {
+    let backend = MemoryBackend::new(4).with_prefixes_of(2);
+    let commands =
+        "set a 0 0 1\r\n0\r\nincr a 1\r\nverbosity 1\r\nincr a 1\r\nflush_all\r\nget a\r\n";
+    assert_eq!(LocalClient::new(&backend).say(commands), "STORED\r\n1\r\nOK\r\n2\r\nOK\r\nEND\r\n");
+    assert_eq!(backend.batches(), [3, 1, 4, 2, 1]);
 }
 
 #[test]
@@ -274,12 +289,17 @@ fn a_delayed_flush_all_is_refused_and_changes_nothing() {
 
 #[test]
 fn a_failed_flush_all_reports_its_worst_outcome() {
-    let backend = ObservedBackend::new();
-    for (key, error, is_closed) in [("refused", NOT_EXECUTED, false), ("unknown", UNKNOWN, true)] {
-        let stored = backend.store.submit(TxnOp::new(key, OpKind::set("x")).into());
-        stored.now_or_never().unwrap().unwrap();
+    let refused = || BackendError::NotExecuted("no leader".into());
+    let incomplete = NOT_EXECUTED.replace("ERROR", "ERROR flush_all is incomplete:");
+    for (failures, reply) in [
+        (vec![refused(), refused()], NOT_EXECUTED),
+        (vec![refused(), BackendError::Unknown], UNKNOWN),
+        (vec![refused()], &incomplete),
+    ] {
+        let backend = MemoryBackend::new(2);
+        failures.into_iter().for_each(|error| backend.fail_next(error));
         let mut client = LocalClient::new(&backend);
-        let expected = error.replace("ERROR", "ERROR flush_all is incomplete:");
-        assert_eq!((client.say("flush_all\r\n"), client.is_closed), (expected, is_closed));
+        assert_eq!(client.say("flush_all\r\n"), reply);
+        assert_eq!(client.is_closed, reply == UNKNOWN);
     }
 }

@@ -1,7 +1,7 @@
 //! Sends the same random scripts to Redis and to our implementation, and compares the replies.
 //!
 //! `SHARDLAB_SCRIPTS` sets the number of scripts. With `SHARDLAB_REDIS_ADDRESS`, they go to a node
-//! of a cluster with one shard and no password. The test deletes all keys of that cluster.
+//! of a cluster without a password. The test deletes all keys of that cluster.
 
 use super::script::{PASSWORD, RedisScript};
 use crate::backend::{MemoryBackend, converse, has_tool};
@@ -291,7 +291,7 @@ fn several_shards_give_the_same_replies_as_one_redis() {
     if !has_tool("redis-server", "redis-server") {
         return;
     }
-    let backend = MemoryBackend::new(5);
+    let backend = MemoryBackend::new(5).with_prefixes_of(3);
     let real = RealRedis::start("");
     let seeds = (2 << 32..).take(script_count() as usize / 2);
     let ours = |script: &RedisScript| run_in_process(&backend, script);

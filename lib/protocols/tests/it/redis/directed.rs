@@ -8,14 +8,13 @@ use futures::future::{BoxFuture, pending};
 use kvapi::{MAX_BATCH_OPS, MAX_KEY, MAX_VALUE, Txn};
 use protocols::redis::{RedisConnection, RedisNode, RedisOptions};
 use protocols::{
-    Backend, BackendError, Connection, Endpoint, Flow, Permission, ShardOwner, TxnFuture,
+    Backend, BackendError, BatchFuture, Connection, Endpoint, Flow, Permission, ShardOwner,
 };
 use std::sync::Arc;
 use testkit::gauge::peak_memory_of;
 
-const CROSSSLOT: &str = "-CROSSSLOT Keys in request don't hash to the same slot: only one shard \
-    executes atomically; use hash tags, as in `{user7}.name` and `{user7}.mail`, or create the \
-    cluster with `--shards 1`";
+const CROSSSLOT: &str = "-CROSSSLOT Keys in request don't hash to the same slot: use hash tags, as \
+    in `{user7}.name` and `{user7}.mail`, or turn off redirects";
 pub const EXECABORT: &str = "-EXECABORT Transaction discarded because of previous errors.";
 
 pub struct RedisClient<'a> {
@@ -64,14 +63,13 @@ pub fn redirecting() -> Arc<RedisNode> {
 }
 
 #[test]
-fn keys_of_several_shards_are_refused_with_redirects_and_in_transactions() {
+fn keys_of_several_shards_are_refused_with_redirects() {
     let backend = MemoryBackend::new(2);
-    let mut client = RedisClient::new(&backend);
-    for command in ["mset a 1 b 2", "mget a b", "del a b", "exists a b", "watch a b"] {
-        assert_eq!(RedisClient::of(&redirecting(), &backend).ask(command), CROSSSLOT);
+    let mut client = RedisClient::of(&redirecting(), &backend);
+    for command in ["mset a 1 b 2", "mget a b", "del a b", "exists a b", "rename a b"] {
+        assert_eq!(client.ask(command), CROSSSLOT);
     }
-    assert_eq!(client.ask("watch a b"), CROSSSLOT);
-    client.ask("unwatch");
+    assert_eq!(client.ask("watch a b;multi;incr a;exec"), format!("{CROSSSLOT} +OK +QUEUED *-1"));
     assert_eq!(client.ask("multi;incr a;incr b;exec"), format!("+OK +QUEUED +QUEUED {CROSSSLOT}"));
     assert_eq!(client.ask("multi;del a b;exec"), format!("+OK {CROSSSLOT} {EXECABORT}"));
     assert_eq!(backend.submitted(), []);
@@ -211,7 +209,6 @@ fn exec_returns_null_after_a_failed_watch_and_if_it_needs_a_new_watch() {
     let mut client = RedisClient::new(&backend);
     backend.fail_next(no_leader());
     assert!(client.ask("watch a;multi;incr a;exec").ends_with("leader +OK +QUEUED *-1"));
-    assert_eq!(client.ask("watch a b;multi;incr a;exec"), format!("{CROSSSLOT} +OK +QUEUED *-1"));
     client.ask("watch a");
     backend.fail_next(no_leader());
     assert_eq!(client.ask("multi;incr a;exec"), "+OK +QUEUED *-1");
@@ -289,7 +286,7 @@ fn sizes_beyond_the_limits_get_an_error_and_the_connection_continues() {
         (format!("append {key} v"), "value"),
         (format!("mget {key} {key} {key} {key} {key}"), "reply"),
         (format!("keys {key}*"), "pattern"),
-        (format!("del{}", many(MAX_BATCH_OPS + 1)), "request"),
+        (format!("exists{}", many(MAX_BATCH_OPS + 1)), "request"),
         (format!("command info{}", many(1_025)), "request"),
         (format!("watch{};watch a;unwatch", many(MAX_BATCH_OPS)), "set of watched keys"),
         (format!("watch{};multi;incr a;exec", many(MAX_BATCH_OPS)), "transaction"),
@@ -344,7 +341,7 @@ fn one_call_writes_a_bounded_part_of_the_replies() {
     for _ in 0..3 {
         let mut output = Vec::new();
         let flow = client.connection.serve(&backend, &mut input, &mut output).now_or_never();
-        assert_eq!((flow, output.len() / MAX_VALUE), (Some(Flow::Continue), 1));
+        assert!(flow.is_some() && output.len() / MAX_VALUE == 1);
     }
     assert_eq!(client.ask("ping"), "+PONG");
 }
@@ -357,8 +354,8 @@ impl Backend for SilentBackend {
         1
     }
 
-    fn submit(&self, txn: Txn) -> TxnFuture {
-        drop(self.0.submit(txn));
+    fn execute(&self, batch: Vec<Txn>) -> BatchFuture<'_> {
+        drop(self.0.execute(batch));
         pending().boxed()
     }
 
@@ -399,10 +396,10 @@ fn a_pipeline_submits_one_window_before_it_waits() {
         let (mut input, mut output) = (BytesMut::from(commands), Vec::new());
         let mut connection = RedisConnection::new(Arc::default());
         assert_eq!(connection.serve(&backend, &mut input, &mut output).now_or_never(), None);
-        backend.0.submitted().len()
+        backend.0.batches()
     };
-    assert_eq!(submitted(&"incr a\n".repeat(100)), 64);
-    for waiting in ["dbsize", "scan 0", "watch a", "quit"] {
-        assert_eq!(submitted(&format!("incr a\nget b\n{waiting}\nincr a\n")), 2);
+    assert_eq!(submitted(&"incr a\n".repeat(2_000)), [1_024]);
+    for waiting in ["dbsize", "scan 0", "watch a", "quit", "flushall"] {
+        assert_eq!(submitted(&format!("incr a\nget b\n{waiting}\nincr a\n")), [2]);
     }
 }

@@ -37,10 +37,8 @@ fn assert_aborts(backend: &MemoryBackend, command: &str, error: &str) {
 }
 
 #[test]
-fn a_command_beyond_a_shard_or_a_limit_aborts_its_transaction() {
+fn a_command_beyond_a_limit_aborts_its_transaction() {
     let backend = MemoryBackend::new(4);
-    assert_aborts(&backend, "rename a b", "CROSSSLOT");
-    assert_aborts(&backend, "msetnx a 1 b 1", "CROSSSLOT");
     assert_aborts(&backend, "setrange a 1048576 x", "value is too large");
     assert_aborts(&backend, &format!("msetnx{}", " a 1".repeat(2_049)), "is too large");
     let mut client = RedisClient::new(&backend);

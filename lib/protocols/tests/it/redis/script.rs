@@ -35,10 +35,8 @@ const SESSION: &str = "ping|ping V|echo V|select V|hello|hello 2|hello 3|hello 3
 const KEYSPACE: &str = "dbsize|keys P|keys P|scan C count 1000|scan 0 match P count 1000|\
     scan 0 count 1000 type string|scan 0 type list count 1000|scan 0 count 0|scan 0 count x|\
     scan 0 V|flushdb|flushall async|flushdb SYNC|flushall V";
-const SPLIT: &str = "mget K K K K K K K|mset K V K V K V K V K V|del K K K K|unlink K K K K|\
+const MANY_KEYS: &str = "mget K K K K K K K|mset K V K V K V K V K V|del K K K K|unlink K K K K|\
     exists K K K K K K";
-/// The commands that need all their keys in one shard.
-const ATOMIC: [&str; 3] = ["multi", "msetnx", "rename"];
 /// No damage to one byte turns these into commands with a time to live or a normalized reply.
 const BEFORE_DAMAGE: &str = "set K V|get K|echo V|mget K K|append K V";
 
@@ -84,7 +82,7 @@ impl RedisScript {
         RedisScript::written_by(ScriptWriter { seed, ..ScriptWriter::default() })
     }
 
-    /// Row "`CROSSSLOT`": the script asks for no atomicity across keys.
+    /// Like [`RedisScript::random`], but some commands have more keys.
     pub fn for_several_shards(seed: u64) -> RedisScript {
         RedisScript::written_by(ScriptWriter { seed, spans_shards: true, ..Default::default() })
     }
@@ -157,7 +155,6 @@ impl ScriptWriter {
         if self.below(4) > 0 {
             self.script.push(&["AUTH", "default", PASSWORD]);
         }
-        // Some scripts are longer than the window of a connection.
         let steps = if self.below(10) == 0 { 150 } else { 30 };
         let lists: &[_] = match self.below(4) {
             0 => &[CREATING, DELETING, NEUTRAL],
@@ -165,7 +162,7 @@ impl ScriptWriter {
         };
         for _ in 0..=self.below(steps) {
             match self.below(steps) {
-                0..=2 if self.spans_shards => self.command(&[SPLIT]),
+                0 | 1 if self.spans_shards => self.command(&[MANY_KEYS]),
                 0..=2 => self.transaction(lists),
                 // Row "`SCAN`, `KEYS` and `DBSIZE` inside `MULTI`".
                 3..=5 if !self.may_be_in_multi => self.command(&[KEYSPACE]),
@@ -212,7 +209,6 @@ impl ScriptWriter {
         let template = match self.pick(list) {
             // Row "`SELECT`".
             "select V" if self.may_be_in_multi => self.pick("select 0|select -1|select x"),
-            atomic if self.spans_shards && ATOMIC.iter().any(|it| atomic.starts_with(it)) => return,
             // Row "`RESET`".
             "reset" if self.script.commands.iter().any(|words| takes_a_buffer(&words[0])) => return,
             template => template,

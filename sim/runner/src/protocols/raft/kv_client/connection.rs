@@ -91,8 +91,11 @@ mod tests {
         is_closed: bool,
     ) -> bool {
         let incr = |by| Txn::from(TxnOp::new("n", OpKind::Incr(by)));
-        let made =
-            |by| BackendCall { call: Call::Txn(incr(by)), result: result.clone(), overtaken: 0 };
+        let made = |by| BackendCall {
+            call: Call::Txn(incr(by)),
+            result: result.clone(),
+            overtakes: false,
+        };
         let calls = submitted.iter().copied().map(made).collect();
         let (protocol, txn) = (ClientProtocol::Redis, incr(2));
         let expected = |results: &[OpResult]| commands::reply(protocol, &txn, results);

@@ -2,34 +2,42 @@
 //!
 //! The client and the connection share a node, and the client's clerk is the connection's backend.
 //! So whatever the connection asks of the store enters the history like any other operation. Like
-//! the lanes of a real node, the backend sends the waiting transactions of a shard as one batch,
-//! and serves the shards in any order.
+//! a real node, the backend may execute only a prefix of a batch, or refuse a batch of a pipeline.
 
 use super::{CallResult, Route, Worker};
 use bytes::{Bytes, BytesMut};
 use futures::FutureExt;
 use futures::channel::oneshot;
 use futures::future::BoxFuture;
-use history::{Call, Reply, keys_of, shard_of_key};
+use history::{Call, Reply};
 use kvapi::{Txn, TxnReply};
 use labrpc::Tuning;
 use protocols::memcached::{MemcachedConnection, MemcachedNode, MemcachedOptions};
 use protocols::redis::{RedisConnection, RedisNode, RedisOptions};
 use protocols::{
-    Backend, BackendError, Connection, Endpoint, Flow, Permission, ShardOwner, TxnFuture,
+    Backend, BackendError, BatchFuture, BatchOutcome, Connection, Endpoint, Flow, Permission,
+    ShardOwner,
 };
 use sim_model::plan::ClientProtocol;
 use sim_model::system::kv::CallError;
+use std::collections::VecDeque;
 use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::Poll;
 
+/// The share of the batches of which the backend sends only a prefix, in parts per million.
+const SHORTENED: u32 = 200_000;
+/// The share of the batches of a pipeline that the backend refuses, as a busy node does.
+const REFUSED: u32 = 50_000;
+
+type BackendResult = Result<Reply, BackendError>;
+
 /// A call that a connection has made, and its result.
 pub(super) struct BackendCall {
     pub call: Call,
-    pub result: Result<Reply, BackendError>,
-    /// The number of earlier calls whose result still mattered when the connection made this one.
-    pub overtaken: usize,
+    pub result: BackendResult,
+    /// Whether an earlier batch or scan had no result yet when the connection made this call.
+    pub overtakes: bool,
 }
 
 /// What some bytes of a client have caused.
@@ -41,66 +49,33 @@ pub(super) struct Exchange {
     pub is_closed: bool,
 }
 
-/// A call without a result.
-struct WaitingCall {
-    number: usize,
-    overtaken: usize,
-    call: Call,
-    result: oneshot::Sender<Result<Reply, BackendError>>,
-}
-
-impl WaitingCall {
-    /// False for a read whose result the connection no longer wants, such as a part of an `MGET`
-    /// that has failed in another shard. No client can tell when that read happens.
-    fn matters(&self) -> bool {
-        !(self.call.is_read() && self.result.is_canceled())
-    }
-}
-
-#[derive(Default)]
-struct CallQueue {
-    /// All calls without a result, whenever the connection runs.
-    waiting: Vec<WaitingCall>,
-    made: usize,
+/// A batch or a scan without a result.
+struct WaitingRequest {
+    calls: Vec<Call>,
+    overtakes: bool,
+    /// Takes the results of the first calls.
+    results: oneshot::Sender<Vec<BackendResult>>,
 }
 
 /// Hands the calls of a connection to the client.
 struct ClientBackend {
     shards: u32,
     tuning: Tuning,
-    queue: Mutex<CallQueue>,
+    /// All requests without a result, whenever the connection runs.
+    queue: Mutex<VecDeque<WaitingRequest>>,
 }
 
 impl ClientBackend {
-    fn queue(&self) -> MutexGuard<'_, CallQueue> {
+    fn queue(&self) -> MutexGuard<'_, VecDeque<WaitingRequest>> {
         self.queue.lock().expect("a panic ends the run")
     }
 
-    fn enqueue(&self, call: Call) -> BoxFuture<'static, Result<Reply, BackendError>> {
-        let ((result, receiver), mut queue) = (oneshot::channel(), self.queue());
-        let number = queue.made;
-        let overtaken = queue.waiting.iter().filter(|earlier| earlier.matters()).count();
-        queue.made += 1;
-        queue.waiting.push(WaitingCall { number, overtaken, call, result });
-        Box::pin(receiver.map(|result| result.unwrap_or(Err(BackendError::Unknown))))
-    }
-
-    /// Removes the transactions of one shard, or one scan. `choose` picks a number below another.
-    fn take_batch(&self, choose: impl FnOnce(u64) -> u64) -> Vec<WaitingCall> {
-        let waiting = &mut self.queue().waiting;
-        let chosen = match waiting.len() {
-            0 => return Vec::new(),
-            1 => 0,
-            count => choose(count as u64) as usize,
-        };
-        let shard = |it: &WaitingCall| match &it.call {
-            Call::Txn(txn) => keys_of(txn).next().map(|key| shard_of_key(key, self.shards)),
-            _ => None,
-        };
-        match shard(&waiting[chosen]) {
-            None => vec![waiting.remove(chosen)],
-            wanted => waiting.extract_if(.., |it| shard(it) == wanted).collect(),
-        }
+    fn enqueue(&self, calls: Vec<Call>) -> impl Future<Output = Vec<BackendResult>> + use<> {
+        let (results, receiver) = oneshot::channel();
+        let mut queue = self.queue();
+        let overtakes = !queue.is_empty();
+        queue.push_back(WaitingRequest { calls, overtakes, results });
+        receiver.map(|results| results.unwrap_or_else(|_| vec![Err(BackendError::Unknown)]))
     }
 }
 
@@ -113,11 +88,15 @@ impl Backend for ClientBackend {
         self.tuning.plants(bug)
     }
 
-    fn submit(&self, txn: Txn) -> TxnFuture {
-        Box::pin(self.enqueue(Call::Txn(txn)).map(|reply| match reply? {
+    fn execute(&self, batch: Vec<Txn>) -> BatchFuture<'_> {
+        let results = self.enqueue(batch.iter().cloned().map(Call::Txn).collect());
+        let of_txn = |result: BackendResult| match result? {
             Reply::Txn(reply) => Ok(reply),
             _ => Err(BackendError::Unknown),
-        }))
+        };
+        Box::pin(
+            results.map(move |all| BatchOutcome::new(batch, all.into_iter().map(of_txn).collect())),
+        )
     }
 
     fn keys(
@@ -127,8 +106,9 @@ impl Backend for ClientBackend {
         limit: u64,
     ) -> BoxFuture<'_, Result<(Vec<Bytes>, bool), BackendError>> {
         let limit = limit.try_into().unwrap_or(u32::MAX);
-        Box::pin(self.enqueue(Call::Scan { prefix, limit, after }).map(|reply| match reply {
-            Ok(Reply::Entries { items, more, .. }) => {
+        let results = self.enqueue(vec![Call::Scan { prefix, limit, after }]);
+        Box::pin(results.map(|mut results| match results.pop() {
+            Some(Ok(Reply::Entries { items, more, .. })) => {
                 Ok((items.into_iter().map(|(key, ..)| key).collect(), more))
             }
             _ => Err(not_executed()),
@@ -165,6 +145,8 @@ pub(super) struct ClientLink {
     connection: Box<dyn Connection>,
     backend: ClientBackend,
     input: BytesMut,
+    /// Whether the backend refuses some batches without asking the store.
+    pub is_busy: bool,
 }
 
 /// Feeds the pieces of a request to a connection. Returns whether the connection has ended.
@@ -205,12 +187,12 @@ impl Worker {
         };
         let (shards, tuning) = (self.shards(), self.client.env.tuning());
         let backend = ClientBackend { shards, tuning, queue: Mutex::default() };
-        ClientLink { connection, backend, input: BytesMut::new() }
+        ClientLink { connection, backend, input: BytesMut::new(), is_busy: false }
     }
 
     /// Sends these pieces, and executes each call that the connection makes.
     pub(super) async fn exchange(&mut self, link: &mut ClientLink, pieces: &[&[u8]]) -> Exchange {
-        let ClientLink { connection, backend, input } = link;
+        let ClientLink { connection, backend, input, is_busy } = link;
         let (mut output, mut calls, mut end, mut is_late) = (Vec::new(), Vec::new(), None, false);
         {
             let mut feeding = pin!(feed((&mut **connection, input), backend, pieces, &mut output));
@@ -220,37 +202,34 @@ impl Worker {
                 {
                     end = Some(is_closed);
                 }
-                let batch = backend.take_batch(|count| self.splits.below(count));
-                if batch.is_empty() {
-                    break;
-                }
-                // After one timeout, a real lane fails the transactions that have waited as long.
-                let results = match is_late {
-                    true => vec![Err(not_executed()); batch.len()],
-                    false => self.execute_waiting(&batch).await,
+                let Some(request) = backend.queue().pop_front() else { break };
+                let WaitingRequest { calls: batch, overtakes, results: sender } = request;
+                // After one timeout, each further window would take as long.
+                let results = if is_late || (*is_busy && self.splits.chance(REFUSED)) {
+                    vec![Err(not_executed()); batch.len()]
+                } else {
+                    let results = self.execute_prefix(&batch).await;
+                    is_late = results.iter().any(Result::is_err);
+                    results
                 };
-                is_late |= results.iter().any(Result::is_err);
-                let mut batch = batch.into_iter();
-                for (result, waiting) in results.into_iter().zip(&mut batch) {
-                    let WaitingCall { number, overtaken, call, result: sender } = waiting;
-                    // The connection may have ended.
-                    _ = sender.send(result.clone());
-                    calls.push((number, BackendCall { call, result, overtaken }));
-                }
-                backend.queue().waiting.splice(..0, batch);
+                let made = batch.into_iter().zip(results.clone());
+                calls.extend(made.map(|(call, result)| BackendCall { call, result, overtakes }));
+                // The connection may have ended.
+                _ = sender.send(results);
             }
         }
-        calls.sort_by_key(|(number, _)| *number);
-        let calls = calls.into_iter().map(|(_, call)| call).collect();
         // A connection that waits although it has all results is as useless as a closed one.
         Exchange { calls, output, is_closed: end.unwrap_or(true) }
     }
 
     /// Returns the results of the first calls, at least one.
-    async fn execute_waiting(&mut self, batch: &[WaitingCall]) -> Vec<Result<Reply, BackendError>> {
+    async fn execute_prefix(&mut self, mut batch: &[Call]) -> Vec<BackendResult> {
+        if batch.len() > 1 && self.splits.chance(SHORTENED) {
+            batch = &batch[..self.splits.in_range(1..=batch.len() as u64 - 1) as usize];
+        }
         let results = match batch {
-            [only] => vec![self.call(only.call.clone(), Route::Leader).await],
-            _ => self.call_batch(batch.iter().map(|it| it.call.clone()).collect()).await,
+            [only] => vec![self.call(only.clone(), Route::Leader).await],
+            _ => self.call_batch(batch.into()).await,
         };
         if !results.iter().all(super::is_known) {
             self.abandon_processes(batch.len());
@@ -259,7 +238,7 @@ impl Worker {
     }
 }
 
-fn to_backend_result(result: CallResult) -> Result<Reply, BackendError> {
+fn to_backend_result(result: CallResult) -> BackendResult {
     match result {
         Some(Ok(answer)) => Ok(answer.reply),
         Some(Err(CallError::Refused | CallError::Unsupported)) => Err(not_executed()),
@@ -274,26 +253,6 @@ impl BackendCall {
             Ok(Reply::Txn(reply)) => Ok(reply),
             Ok(_) => Err(BackendError::Unknown),
             Err(error) => Err(error.clone()),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_call_overtakes_every_earlier_one_except_an_abandoned_read() {
-        let read = || Call::Get { key: "k".into() };
-        let write = || Call::Delete { key: "k".into() };
-        for (earlier, is_awaited, overtaken) in
-            [(read(), true, 1), (read(), false, 0), (write(), true, 1), (write(), false, 1)]
-        {
-            let backend =
-                ClientBackend { shards: 1, tuning: Tuning::default(), queue: Mutex::default() };
-            let _result = is_awaited.then_some(backend.enqueue(earlier));
-            drop(backend.enqueue(read()));
-            assert_eq!(backend.queue().waiting[1].overtaken, overtaken);
         }
     }
 }

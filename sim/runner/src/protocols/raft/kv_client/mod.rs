@@ -126,8 +126,8 @@ struct Worker {
     last_seen: LastSeen,
     /// The process id of the next operation in the history.
     process: u32,
-    /// Decides where a command of Redis or memcached is split into pieces, and which shard of a
-    /// pipeline comes next.
+    /// Decides where a command of Redis or memcached is split into pieces, and how much of a
+    /// pipeline's batch is executed.
     #[cfg_attr(not(feature = "protocols"), allow(dead_code))]
     splits: Rng,
 }

@@ -21,7 +21,8 @@ type Encoded = (Vec<u8>, SentCommand);
 impl Worker {
     pub(super) async fn send_pipeline(&mut self, Pipeline { via, steps }: Pipeline) {
         let mut link = self.connect(via);
-        let mut model = ConnectionModel::new(via, self.shards());
+        link.is_busy = true;
+        let mut model = ConnectionModel::new(via);
         let waits = |step: &_| matches!(step, PipelineStep::Wait(_) | PipelineStep::Scan { .. });
         for round in steps.split_inclusive(waits) {
             let mut commands = round.iter().flat_map(|step| self.write(via, step)).collect();

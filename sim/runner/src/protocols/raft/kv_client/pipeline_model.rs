@@ -1,26 +1,27 @@
 //! What a connection must do for a pipeline, if it takes one command after the other. Shares no
 //! code with `protocols`.
 //!
-//! Each shard must receive the transactions of the commands in their order, and the output must
-//! state their results in the same order. The checks of the store judge the results themselves. So
-//! `EXEC` aborts exactly when it must if it has the right guards, and a `SCAN` is complete if each
-//! page begins where the last one ended.
+//! The store must receive the transactions of the commands in their order, whichever shards have
+//! their keys, and one batch at a time. The output must state their results in the same order. The
+//! checks of the store judge the results themselves, and the order within a batch. So `EXEC` aborts
+//! exactly when it must if it has the right guards, and a `SCAN` is complete if each page begins
+//! where the last one ended.
 
 use super::commands::{self, array, line, redis_reply};
 use super::extended::sum_reply;
 use super::link::{BackendCall, Exchange};
 use crate::reports::display::describe_call;
 use bytes::Bytes;
-use history::{Call, Reply, keys_of, only_reads, plain_op, quoted, shard_of_key, txn_text};
+use history::{Call, Reply, plain_op, quoted};
 use kvapi::{KeyGuard, OpKind, OpResult, Txn, TxnOp, TxnReply};
 use protocols::BackendError;
 use sim_model::plan::ClientProtocol;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::mem::take;
 
 /// What a command means.
 pub(super) enum SentCommand {
-    /// These operations, as one transaction for each shard.
+    /// These operations, as one transaction.
     Keys(Vec<TxnOp>, KeysReply),
     /// The command needs no store, and has this reply.
     Local(Vec<u8>),
@@ -63,7 +64,7 @@ enum Halt {
 
 /// The calls and the output that no command has accounted for yet.
 struct Unexplained<'a> {
-    calls: Vec<&'a BackendCall>,
+    calls: &'a [BackendCall],
     output: &'a [u8],
 }
 
@@ -87,32 +88,46 @@ impl<'a> Unexplained<'a> {
     }
 
     /// After an unknown outcome, Redis answers the later commands that have arrived with errors. It
-    /// may deny the execution only of commands that it has not submitted, which are the last ones.
-    fn skip_refusals(&mut self, commands: usize) {
-        let mut lines =
-            self.output.split_inclusive(|byte| *byte == b'\n').take(commands).peekable();
-        let mut length = 0;
-        for start in ["-ERR outcome unknown", "-TRYAGAIN not executed"] {
-            if length == 0 && !self.calls.is_empty() && start.starts_with("-TRYAGAIN") {
+    /// may deny the execution only of commands that the store has not received.
+    fn skip_refusals(&mut self, commands: usize) -> Result<(), Halt> {
+        let received = take(&mut self.calls).len();
+        for _ in 0..received {
+            self.expect_line("-ERR outcome unknown")?;
+        }
+        for _ in received..commands {
+            if self.output.is_empty() {
                 break;
             }
-            while let Some(line) = lines.next_if(|line| line.starts_with(start.as_bytes())) {
-                length += line.len();
-            }
+            self.expect_line("-TRYAGAIN not executed")?;
         }
-        self.output = &self.output[length..];
+        Ok(())
     }
 
-    fn take_call(&mut self, is_wanted: impl Fn(&Call) -> bool) -> Option<&'a BackendCall> {
-        let at = self.calls.iter().position(|made| is_wanted(&made.call))?;
-        Some(self.calls.remove(at))
+    /// Requires that `wanted` is the next call, and that it has waited for the earlier ones.
+    fn take_call(&mut self, wanted: &Call) -> Result<&'a BackendCall, Halt> {
+        let next = describe_call(wanted);
+        match self.calls.split_off_first() {
+            Some(made) if made.call != *wanted => {
+                let made = describe_call(&made.call);
+                Err(Halt::Flaw(format!("the next call must be [{next}], not [{made}]")))
+            }
+            Some(made) if made.overtakes => Err(Halt::Flaw(format!(
+                "the connection must wait for the earlier commands before it submits [{next}]"
+            ))),
+            Some(made) => Ok(made),
+            None => Err(Halt::Flaw(format!("the connection must submit [{next}]"))),
+        }
+    }
+
+    /// Like [`Unexplained::take_call`]. Returns the result of the transaction.
+    fn take_txn(&mut self, txn: &Txn) -> Result<Result<&'a TxnReply, BackendError>, Halt> {
+        self.take_call(&Call::Txn(txn.clone())).map(BackendCall::txn_result)
     }
 }
 
 /// The state of a correct connection.
 pub(super) struct ConnectionModel {
     protocol: ClientProtocol,
-    shards: u32,
     /// The revision of each key at its first `WATCH`.
     watched: BTreeMap<Bytes, u64>,
     has_failed_watch: bool,
@@ -122,14 +137,14 @@ pub(super) struct ConnectionModel {
 }
 
 impl ConnectionModel {
-    pub(super) fn new(protocol: ClientProtocol, shards: u32) -> ConnectionModel {
+    pub(super) fn new(protocol: ClientProtocol) -> ConnectionModel {
         let (watched, has_failed_watch, queued, next_page) = Default::default();
-        ConnectionModel { protocol, shards, watched, has_failed_watch, queued, next_page }
+        ConnectionModel { protocol, watched, has_failed_watch, queued, next_page }
     }
 
     /// Says what is wrong with the exchange that these commands have caused.
     pub(super) fn find_flaw(&mut self, sent: &[SentCommand], seen: &Exchange) -> Option<String> {
-        let mut rest = Unexplained { calls: seen.calls.iter().collect(), output: &seen.output };
+        let mut rest = Unexplained { calls: &seen.calls, output: &seen.output };
         let mut must_close = false;
         for (command, nth) in sent.iter().zip(1..) {
             match self.follow(command, &mut rest) {
@@ -137,8 +152,10 @@ impl ConnectionModel {
                 Err(Halt::Flaw(flaw)) => return Some(format!("for command {nth}, {flaw}")),
                 Err(Halt::Closes) => must_close = true,
             }
-            if self.protocol == ClientProtocol::Redis {
-                rest.skip_refusals(sent.len() - nth);
+            if self.protocol == ClientProtocol::Redis
+                && let Err(Halt::Flaw(flaw)) = rest.skip_refusals(sent.len() - nth)
+            {
+                return Some(format!("after command {nth}, {flaw}"));
             }
             break;
         }
@@ -171,28 +188,6 @@ impl ConnectionModel {
         }
     }
 
-    fn shards_of(&self, txn: &Txn) -> BTreeSet<u32> {
-        keys_of(txn).map(|key| shard_of_key(key, self.shards)).collect()
-    }
-
-    /// Demands that `txn` is the next transaction of its shard. Returns its result.
-    fn submitted<'a>(
-        &self,
-        txn: &Txn,
-        rest: &mut Unexplained<'a>,
-    ) -> Result<Result<&'a TxnReply, BackendError>, Halt> {
-        let shards = self.shards_of(txn);
-        let is_there = |it: &Txn| !self.shards_of(it).is_disjoint(&shards);
-        match rest.take_call(|call| matches!(call, Call::Txn(it) if is_there(it))) {
-            Some(made) if matches!(&made.call, Call::Txn(it) if it == txn) => Ok(made.txn_result()),
-            other => Err(Halt::Flaw(format!(
-                "the next transaction of the shard must be [{}], not [{}]",
-                txn_text(txn),
-                other.map_or(String::new(), |made| describe_call(&made.call))
-            ))),
-        }
-    }
-
     /// Only an error that invites a retry may say that nothing was executed.
     fn fail(&self, error: &BackendError, rest: &mut Unexplained<'_>) -> Result<(), Halt> {
         let is_unknown = *error == BackendError::Unknown;
@@ -212,33 +207,12 @@ impl ConnectionModel {
         rest: &mut Unexplained<'_>,
     ) -> Result<(), Halt> {
         let whole = Txn { guards: Vec::new(), ops: ops.to_vec() };
-        let (mut results, mut errors) = (BTreeMap::new(), Vec::new());
-        for shard in self.shards_of(&whole) {
-            let is_there = |(_, op): &(usize, TxnOp)| shard_of_key(&op.key, self.shards) == shard;
-            let (places, ops): (Vec<_>, _) =
-                ops.iter().cloned().enumerate().filter(is_there).unzip();
-            match self.submitted(&Txn { guards: Vec::new(), ops }, rest)? {
-                Ok(TxnReply::Committed(part)) => {
-                    results.extend(places.into_iter().zip(part.clone()))
-                }
-                Ok(TxnReply::Aborted) => errors.push(BackendError::Unknown),
-                Err(error) => errors.push(error),
-            }
-        }
-        let results: Vec<OpResult> = results.into_values().collect();
-        match errors.first() {
-            Some(first) if only_reads(&whole) => self.fail(first, rest),
-            Some(_) if errors.contains(&BackendError::Unknown) => {
-                self.fail(&BackendError::Unknown, rest)
-            }
-            Some(first) if results.is_empty() => self.fail(first, rest),
-            Some(_) => {
-                let start = format!("-ERR partly executed: only for {} of ", results.len());
-                rest.expect_line(&start).map(drop)
-            }
-            None => rest.expect(match form {
-                KeysReply::OfOperation => commands::reply(self.protocol, &whole, &results),
-                KeysReply::Values => replies(ops, &results),
+        match rest.take_txn(&whole)? {
+            Err(error) => self.fail(&error, rest),
+            Ok(TxnReply::Aborted) => self.fail(&BackendError::Unknown, rest),
+            Ok(TxnReply::Committed(results)) => rest.expect(match form {
+                KeysReply::OfOperation => commands::reply(self.protocol, &whole, results),
+                KeysReply::Values => replies(ops, results),
                 KeysReply::Ok => line("+OK"),
                 KeysReply::Existing => {
                     line(format!(":{}", results.iter().filter_map(|it| it.before).count()))
@@ -253,11 +227,7 @@ impl ConnectionModel {
     fn watch(&mut self, keys: &[Bytes], rest: &mut Unexplained<'_>) -> Result<(), Halt> {
         let ops = keys.iter().map(|key| plain_op(key.clone(), OpKind::Read)).collect();
         let read = Txn { guards: Vec::new(), ops };
-        if self.shards_of(&read).len() > 1 {
-            self.has_failed_watch = true;
-            return rest.expect_line("-CROSSSLOT ").map(drop);
-        }
-        match self.submitted(&read, rest)? {
+        match rest.take_txn(&read)? {
             Ok(TxnReply::Committed(results)) => {
                 let revisions = results.iter().map(|it| it.before.map_or(0, |key| key.revision));
                 let mut watched: BTreeMap<_, _> = keys.iter().cloned().zip(revisions).collect();
@@ -277,17 +247,16 @@ impl ConnectionModel {
         let guards = take(&mut self.watched).into_iter().map(guard).collect();
         let txn = Txn { guards, ops: take(&mut self.queued) };
         let aborted = line("*-1");
-        match self.shards_of(&txn).len() {
+        match txn.guards.len() + txn.ops.len() {
             _ if take(&mut self.has_failed_watch) => rest.expect(aborted),
             0 => rest.expect(line("*0")),
-            1 => match self.submitted(&txn, rest)? {
+            _ => match rest.take_txn(&txn)? {
                 Ok(TxnReply::Committed(results)) => rest.expect(replies(&txn.ops, results)),
                 Ok(TxnReply::Aborted) => rest.expect(aborted),
                 // After an error, a client would repeat the transaction without its `WATCH`.
                 Err(BackendError::NotExecuted(_)) if !txn.guards.is_empty() => rest.expect(aborted),
                 Err(error) => self.fail(&error, rest),
             },
-            _ => rest.expect_line("-CROSSSLOT ").map(drop),
         }
     }
 
@@ -295,11 +264,7 @@ impl ConnectionModel {
         let ScanPage { prefix, suffix, count, after, .. } = page.clone();
         let wanted = Call::Scan { prefix: prefix.clone(), limit: count.into(), after };
         let flaw = |text: &str| Halt::Flaw(format!("the connection must {text}"));
-        let made = rest.take_call(|call| *call == wanted);
-        let made = made.ok_or_else(|| flaw(&format!("ask for {}", describe_call(&wanted))))?;
-        if made.overtaken > 0 {
-            return Err(flaw("wait for the earlier commands before it scans"));
-        }
+        let made = rest.take_call(&wanted)?;
         let Ok(Reply::Entries { items, more, .. }) = &made.result else {
             return rest.expect_line("-TRYAGAIN ").map(drop);
         };

@@ -1,0 +1,212 @@
+//! Chooses a lane for each window, and sees the window through to its result.
+//!
+//! The windows of a batch wait together, so they share a lane only if they need the same parts of
+//! the cluster:
+//!
+//! | window | lane | because the batch |
+//! |---|---|---|
+//! | writes in one group | of its first key's shard | waits while that shard, which has its session, moves |
+//! | only reads in one group | of the group's reads | needs one read index, and no log entry |
+//! | spans groups | of the reads or the writes for these groups | waits while any of them is down |
+
+use super::attempt::Attempt;
+use super::lane::{Lane, STALL_TIME};
+use super::memory::WindowMemory;
+use super::observer::RequestObserver;
+use crate::client::disks::explain_refusal;
+use crate::gateway::Context;
+use kvapi::{Txn, shard_of_slot, slot_of};
+use protocols::{BackendError, BatchOutcome, TxnResult};
+use shardlab::adds_data;
+use shardlab::shardmaster::{ShardConfig, shard_of};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+/// Every window has a result after this time. redis-py sends a command again if it has no reply
+/// after 5 s, and the command would then be executed twice.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(4);
+/// The most lanes for sets of several groups. Further sets share the lanes of [`GroupSet::ALL`].
+/// No lane ever ends, because its successor would need new sessions.
+const MAX_SPANNING_LANES: usize = 32;
+
+const LANE_IS_FULL: &str = "this node has too many requests in progress; retry later";
+const STILL_BLOCKED: &str =
+    "a key is locked by another transaction, or its shard is moving; retry later";
+
+/// One bit for each group. Groups whose ids differ by 64 share a bit, which makes their lanes less
+/// isolated, but no less correct.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+struct GroupSet(u64);
+
+impl GroupSet {
+    const ALL: GroupSet = GroupSet(u64::MAX);
+
+    /// The owners of the keys.
+    fn of(window: &[Txn], config: &ShardConfig) -> GroupSet {
+        let shards = config.shards.len() as u32;
+        let keys = window.iter().flat_map(Txn::keys);
+        let owners = keys.filter_map(|key| config.owner(shard_of(key, shards)));
+        GroupSet(owners.fold(0, |set, group| set | 1 << (group.0 % 64)))
+    }
+
+    fn len(self) -> u32 {
+        self.0.count_ones()
+    }
+}
+
+/// Names a lane that is started when a window first needs it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+struct LaneName {
+    groups: GroupSet,
+    is_read_only: bool,
+}
+
+/// The lanes of a node.
+pub struct Lanes {
+    context: Arc<Context>,
+    of_shards: Vec<Lane>,
+    of_groups: Mutex<BTreeMap<LaneName, Arc<Lane>>>,
+    /// One for each lane. They end when this is dropped.
+    tasks: Mutex<JoinSet<()>>,
+    memory: WindowMemory,
+}
+
+impl Lanes {
+    pub fn start(context: Arc<Context>, shards: u32) -> Lanes {
+        let mut lanes = Lanes {
+            context,
+            of_shards: Vec::new(),
+            of_groups: Mutex::default(),
+            tasks: Mutex::default(),
+            memory: WindowMemory::default(),
+        };
+        lanes.of_shards = (0..shards).map(|_| lanes.start_lane()).collect();
+        lanes
+    }
+
+    pub fn shards(&self) -> u32 {
+        self.of_shards.len() as u32
+    }
+
+    fn start_lane(&self) -> Lane {
+        let (lane, backlog) = Lane::new();
+        let context = self.context.clone();
+        labrpc::lock(&self.tasks).spawn(async move { backlog.run(&context.client).await });
+        lane
+    }
+
+    fn lane_of_groups(&self, mut name: LaneName) -> Arc<Lane> {
+        let mut lanes = labrpc::lock(&self.of_groups);
+        if let Some(lane) = lanes.get(&name) {
+            return lane.clone();
+        }
+        let spans = |name: &&LaneName| name.groups.len() > 1;
+        if spans(&&name) && lanes.keys().filter(spans).count() >= MAX_SPANNING_LANES {
+            name.groups = GroupSet::ALL;
+        }
+        lanes.entry(name).or_insert_with(|| Arc::new(self.start_lane())).clone()
+    }
+
+    fn lane_of_first_key(&self, window: &[Txn]) -> &Lane {
+        let key = window.iter().flat_map(Txn::keys).next().expect("a window has a key");
+        &self.of_shards[shard_of_slot(slot_of(key), self.shards()) as usize]
+    }
+
+    /// See [`protocols::Backend::execute`]. `interface` names the protocol in the metrics.
+    pub async fn execute(&self, mut window: Vec<Txn>, interface: &'static str) -> BatchOutcome {
+        let since = Instant::now();
+        let observer = RequestObserver { context: &self.context, interface };
+        let is_read_only = window.iter().all(Txn::is_read_only);
+        // An outdated configuration leads to another lane, whose clerk finds the owners anyway.
+        let config = self.context.client.known_configuration();
+        let groups = config.map_or(GroupSet(0), |config| GroupSet::of(&window, &config));
+        let name = LaneName { groups, is_read_only };
+        let spanning = (groups.len() > 1).then(|| self.lane_of_groups(name));
+        let lane = spanning.as_deref().unwrap_or_else(|| self.lane_of_first_key(&window));
+        let Some(_queued) = self.memory.reserve(&lane.queued_bytes, &window) else {
+            observer.record_refusal(&window);
+            let results = vec![Err(BackendError::NotExecuted(LANE_IS_FULL.into())); window.len()];
+            return BatchOutcome::new(window, results);
+        };
+        let mut attempt = Attempt::Blocked;
+        if is_read_only && groups.len() == 1 {
+            (window, attempt) = self.read_with_group(name, window, since).await;
+        }
+        let deadline = since + REPLY_TIMEOUT;
+        // A flush takes effect at one instant only as a batch of its own.
+        if attempt == Attempt::Blocked && window[0].as_clear().is_none() {
+            (window, attempt) = lane.submit(window, deadline).await;
+        }
+        let mut results = match attempt {
+            Attempt::Finished(results) => results,
+            _ => Box::pin(self.retry(lane, &window, attempt, deadline)).await,
+        };
+        let reservation = self.memory.hold(&window, &mut results);
+        observer.record(&window, &results, since.elapsed());
+        BatchOutcome { reservation, ..BatchOutcome::new(window, results) }
+    }
+
+    /// Tries a read in the lane of its group. That lane stalls if the first shard of its batch is
+    /// moving. But a read can be sent twice, so it then counts as blocked, and goes to the lane of
+    /// its own shard.
+    async fn read_with_group(
+        &self,
+        name: LaneName,
+        window: Vec<Txn>,
+        since: Instant,
+    ) -> (Vec<Txn>, Attempt) {
+        let lane = self.lane_of_groups(name);
+        if lane.is_stalled() {
+            return (window, Attempt::Blocked);
+        }
+        match lane.submit(window, since + STALL_TIME).await {
+            (window, Attempt::Finished(results)) if results[0].is_err() => {
+                (window, Attempt::Blocked)
+            }
+            answered => answered,
+        }
+    }
+
+    /// Gets the results of a window that its lane has handed back.
+    async fn retry(
+        &self,
+        lane: &Lane,
+        window: &[Txn],
+        mut attempt: Attempt,
+        deadline: Instant,
+    ) -> Vec<TxnResult> {
+        let client = &self.context.client;
+        if attempt == Attempt::Blocked {
+            attempt = lane.send_alone(client, window, deadline).await;
+        }
+        if attempt != Attempt::OutOfSpace {
+            return results_of(attempt, window.len());
+        }
+        // Only the transactions that add data are refused. The others keep their order.
+        let others = Vec::from_iter(window.iter().filter(|txn| !adds_data(txn)).cloned());
+        let mut of_others = match others.len() {
+            0 => Vec::new(),
+            len => results_of(lane.send_alone(client, &others, deadline).await, len),
+        }
+        .into_iter();
+        let mut refusal = BackendError::no_room();
+        if let Some(key) = window.iter().filter(|txn| adds_data(txn)).flat_map(Txn::keys).next() {
+            refusal = BackendError::NotExecuted(explain_refusal(client, key).await);
+        }
+        let result =
+            |txn| if adds_data(txn) { Some(Err(refusal.clone())) } else { of_others.next() };
+        window.iter().map_while(result).collect()
+    }
+}
+
+/// The results of the last attempt for `len` transactions.
+fn results_of(attempt: Attempt, len: usize) -> Vec<TxnResult> {
+    match attempt {
+        Attempt::Finished(results) => results,
+        Attempt::Blocked => vec![Err(BackendError::NotExecuted(STILL_BLOCKED.into())); len],
+        Attempt::OutOfSpace => vec![Err(BackendError::no_room()); len],
+    }
+}
