@@ -19,6 +19,8 @@ pub fn add_extended_calls(builder: &PlanBuilder, plan: &mut Plan) {
     }
     let (clears, mut count) = (*rng.pick(&[0, 30_000, 100_000]), 0);
     let mut edges = builder.separate_rng("extended calls at the edges");
+    let mut spans = builder.separate_rng("extended calls across shards");
+    let mut previous = None;
     for op in plan.clients.iter_mut().flat_map(|client| &mut client.ops) {
         let Op::Kv { op, .. } = op else { continue };
         let KvOp::Txn(txn) = op else { continue };
@@ -31,7 +33,13 @@ pub fn add_extended_calls(builder: &PlanBuilder, plan: &mut Plan) {
         let call = if rng.chance(clears) {
             PlannedCall::Clear { store_of: key.clone(), listed: *rng.pick(&[0, 2, 1_024]) }
         } else {
-            let keys = super::transaction_load::keys_beside(&key);
+            let mut keys = super::transaction_load::keys_beside(&key);
+            // Then `RENAME`, `MSETNX` and `MULTI` often have keys of two shards.
+            if let Some(other) = previous.replace(keys[1].clone())
+                && spans.chance(300_000)
+            {
+                keys[1] = other;
+            }
             let commands = 0..*rng.pick(&[1, 1, 1, 2, 3]);
             let draw = |nth| command(&mut rng, &keys, format!("x{count}.{nth};"));
             PlannedCall::Redis(commands.map(draw).collect())

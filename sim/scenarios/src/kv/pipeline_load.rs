@@ -61,7 +61,7 @@ struct PipelineLoad<'a> {
     rng: &'a mut Rng,
     ops: TxnLoad,
     keys: &'a [String],
-    /// Most commands use the shard of this key.
+    /// Many commands use the shard of this key, so that they meet those of other pipelines.
     home: String,
     /// The number of the pipeline and that of its values so far, which make each value unique.
     count: u32,
@@ -127,17 +127,18 @@ impl PipelineLoad<'_> {
 
     /// Between `WATCH` and `EXEC`, this client or another one may change the keys.
     fn transaction(&mut self) -> Vec<PipelineStep> {
+        let elsewhere = *self.rng.pick(&[0, 500_000, 500_000]);
         let mut steps = Vec::new();
         for _ in 0..*self.rng.pick(&[0, 1, 1, 2, 2]) {
-            steps.push(PipelineStep::Watch(self.some_keys(40_000)));
+            steps.push(PipelineStep::Watch(self.some_keys(elsewhere)));
             match self.rng.below(10) {
                 0..3 => steps.push(PipelineStep::Wait(SimDuration::millis(self.rng.below(300)))),
-                3..6 => steps.push(self.single(0)),
+                3..6 => steps.push(self.single(elsewhere)),
                 6 => steps.push(PipelineStep::Unwatch),
                 _ => {}
             }
         }
-        let ops = (0..self.rng.in_range(1..=3)).map(|_| self.op(20_000)).collect();
+        let ops = (0..self.rng.in_range(1..=3)).map(|_| self.op(elsewhere)).collect();
         let discards = self.rng.chance(200_000);
         steps.push(if discards { PipelineStep::Discard(ops) } else { PipelineStep::Exec(ops) });
         steps
