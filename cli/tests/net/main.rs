@@ -3,6 +3,7 @@
 //! These tests have a separate binary: simulations in parallel would take the processors that a
 //! real cluster needs to reply in time.
 
+mod across_shards;
 mod backup_files;
 mod browser;
 mod cluster;

@@ -13,7 +13,7 @@ use testkit::tool::python_with;
 /// With 16 shards, the key `a` is in the last shard, and `b` in shard 3.
 const SHARD_OF_A: u32 = 15;
 /// Python libraries: the module, its Debian package, and a script that uses it.
-const REDIS_PY: [&str; 3] = ["redis", "python3-redis", include_str!("clients/use_redis.py")];
+pub const REDIS_PY: [&str; 3] = ["redis", "python3-redis", include_str!("clients/use_redis.py")];
 const PYMEMCACHE: [&str; 3] =
     ["pymemcache", "python3-pymemcache", include_str!("clients/use_memcached.py")];
 
@@ -50,7 +50,7 @@ pub fn redis(sandbox: &Sandbox, node: &str, options: &str, commands: &str) -> St
 }
 
 /// Runs a script that checks the replies which its library gets.
-fn run_python(sandbox: &Sandbox, [module, package, script]: [&str; 3], arguments: &str) {
+pub fn run_python(sandbox: &Sandbox, [module, package, script]: [&str; 3], arguments: &str) {
     let Some(python) = python_with(module, package) else { return };
     let (passed, report) = run(sandbox, &format!("{python} - {arguments}"), script);
     assert!(passed && report.ends_with("passed"), "{module}: {report}");

@@ -1,4 +1,4 @@
-"""Uses a node through redis-py: use_redis.py single|cluster PORT"""
+"""Uses a node through redis-py: use_redis.py single|groups|cluster PORT"""
 
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -43,6 +43,39 @@ def use_single_server(port):
     assert client.get("py:sum") == b"40"
 
 
+def use_several_groups(port):
+    client = redis.Redis("127.0.0.1", port)
+    accounts = [f"py:account{number}" for number in range(20)]
+
+    # By default, a pipeline is a transaction. Django's `set_many` sends these commands.
+    pipeline = client.pipeline()
+    pipeline.mset(dict.fromkeys(accounts, 100))
+    for account in accounts:
+        pipeline.expire(account, 3600)
+    assert pipeline.execute() == [True] * 21
+
+    def transfer(step):
+        source = accounts[step % 3]
+        target = accounts[3 + step % 17]
+
+        def move_one(transaction):
+            paying, paid = transaction.mget(source, target)
+            transaction.multi()
+            transaction.set(source, int(paying) - 1)
+            transaction.set(target, int(paid) + 1)
+
+        client.transaction(move_one, source, target)
+        assert sum(map(int, client.mget(accounts))) == 2000
+
+    with ThreadPoolExecutor(4) as pool:
+        list(pool.map(transfer, range(30)))
+    assert client.mget(accounts[:3]) == [b"90"] * 3
+
+    for account in accounts:
+        assert client.rename(account, f"{account}:closed")
+    assert client.exists(*accounts) == 0 and client.get(f"{accounts[0]}:closed") == b"90"
+
+
 def use_cluster(port):
     with open("data/http-token") as token:
         client = redis.RedisCluster("127.0.0.1", port, password=token.read())
@@ -54,5 +87,6 @@ def use_cluster(port):
     assert sorted(client.scan_iter("py:*")) == sorted(key.encode() for key in values)
 
 
-{"single": use_single_server, "cluster": use_cluster}[sys.argv[1]](int(sys.argv[2]))
+USES = {"single": use_single_server, "groups": use_several_groups, "cluster": use_cluster}
+USES[sys.argv[1]](int(sys.argv[2]))
 print("passed")
