@@ -161,6 +161,21 @@ impl fmt::Display for Members {
     }
 }
 
+/// What a shard has done with its part of a transaction across groups.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
+pub enum PartStage {
+    /// The shard has locked the keys, and votes to commit.
+    Prepared,
+    /// The shard has executed the part, and unlocked the keys.
+    Committed,
+    /// The shard has unlocked the keys, if it had locked any, and will never execute the part.
+    Aborted,
+    /// The shard has dropped the verdict that it kept for the others.
+    Forgotten,
+    /// The shard holds back all writes for a backup, until it reports `Aborted`.
+    Fenced,
+}
+
 /// A state change of one shard of a sharded service. `hash` is a digest of everything that migrates
 /// with the shard.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
@@ -431,6 +446,16 @@ pub enum Event {
         /// The service of the follower must apply this entry before it replies.
         index: Index,
     },
+    /// A shard has applied a step of two-phase commit. After a restart a server can report this
+    /// event again, as with [`Event::ConfigAdopted`].
+    TransactionPart {
+        /// The session of the coordinator, and a sequence number.
+        id: [u64; 2],
+        /// The number of the shard.
+        shard: u32,
+        /// The effect of the step.
+        stage: PartStage,
+    },
 }
 
 impl Event {
@@ -471,6 +496,7 @@ impl Event {
             Event::SessionEvicted { .. } => "session-evicted",
             Event::SessionExpired { .. } => "session-expired",
             Event::FollowerRead { .. } => "follower-read",
+            Event::TransactionPart { .. } => "transaction-part",
         }
     }
 }

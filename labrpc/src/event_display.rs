@@ -1,7 +1,7 @@
 //! Event descriptions. Traces of the simulator and logs of real nodes describe events with the same
 //! text, apart from the content of commands.
 
-use crate::event::{EntryPayload, Event, Index, Role, ShardChange, Term, VoteRefusal};
+use crate::event::{EntryPayload, Event, Index, PartStage, Role, ShardChange, Term, VoteRefusal};
 use std::time::Duration;
 
 impl Event {
@@ -71,6 +71,7 @@ impl Event {
             Event::LeaseRead { index, left } => lease_words(*index, *left),
             Event::SessionEvicted { session, shard } => session_words("evicts", *session, *shard),
             Event::SessionExpired { session, shard } => session_words("has lost", *session, *shard),
+            Event::TransactionPart { id, shard, stage } => part_words(*id, *shard, *stage),
             Event::FollowerRead { leader, index } => {
                 format!("may read at {index}, which {leader} has confirmed")
             }
@@ -103,6 +104,17 @@ fn refusal_text(why: VoteRefusal) -> &'static str {
         VoteRefusal::LogBehind => "its log is less up-to-date",
         VoteRefusal::LeaderActive => "a leader is active",
     }
+}
+
+fn part_words([session, seq]: [u64; 2], shard: u32, stage: PartStage) -> String {
+    let verb = match stage {
+        PartStage::Prepared => "prepares",
+        PartStage::Committed => "COMMITS",
+        PartStage::Aborted => "drops",
+        PartStage::Forgotten => "forgets the verdict of",
+        PartStage::Fenced => "holds back writes for a backup, as",
+    };
+    format!("shard {shard} {verb} transaction {session}.{seq}")
 }
 
 fn change_words(change: &ShardChange) -> String {

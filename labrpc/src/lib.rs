@@ -83,7 +83,8 @@ pub use disk::Disk;
 pub use disk_op::DiskError;
 pub use env::{Env, Sleep};
 pub use event::{
-    EntryPayload, Event, Index, Members, Role, ShardChange, SourceLine, Term, VoteRefusal,
+    EntryPayload, Event, Index, Members, PartStage, Role, ShardChange, SourceLine, Term,
+    VoteRefusal,
 };
 pub use id::{Boot, NodeId};
 pub use locks::lock;

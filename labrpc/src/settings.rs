@@ -140,6 +140,8 @@ settings! {
         "share of the ticks and steps of shard moves that a leader proposes twice, in ppm";
     RESTARTED_MIGRATIONS = "restarted_migrations", 0..=1_000_000,
         "share of the steps of shard moves after which a leader forgets its other work, in ppm";
+    STALLED_COORDINATORS = "stalled_coordinators", 0..=1_000_000,
+        "share of the steps of two-phase commit after which a clerk stalls for a second, in ppm";
     EXPIRED_EXPORTS = "expired_exports", 0..=1_000_000,
         "share of the first requests for a checkpoint that find its export expired, in ppm";
     FORGOTTEN_LEADERS = "forgotten_leaders", 0..=1_000_000,

@@ -17,6 +17,7 @@ mod room;
 mod space;
 mod stale;
 mod syncs;
+mod transactions;
 mod work;
 
 pub(crate) use crate::bug_macros::bug;
@@ -43,6 +44,7 @@ const TABLE: &[&[BugRow]] = &[
     room::ROWS,
     procedures::ROWS,
     defaults::ROWS,
+    transactions::ROWS,
 ];
 
 /// A mistake that can be planted in the labs. It has an effect only with the feature `zoo`.

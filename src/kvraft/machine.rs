@@ -23,7 +23,7 @@ use std::ops::Bound;
 /// A key/value store. It holds all keys in kvraft, and the keys of one shard in shardkv.
 #[derive(Clone, Debug)]
 pub struct Kv {
-    pub(super) config: ServiceConfig,
+    pub(crate) config: ServiceConfig,
     pub(super) tuning: Tuning,
     pub(super) map: Table<Slot>,
     pub(super) totals: Totals,
@@ -32,6 +32,8 @@ pub struct Kv {
     /// An index of the keys in `map` that have a deadline.
     pub(super) deadlines: Deadlines,
     pub(super) changes: ChangeLog,
+    /// No key was removed after this revision. Servers may have different values.
+    pub(super) last_removal: u64,
 }
 
 impl Default for Kv {
@@ -53,6 +55,7 @@ impl Kv {
             clock: 0,
             deadlines: Deadlines::new(table(1)),
             changes: ChangeLog::default(),
+            last_removal: 0,
         }
     }
 
@@ -132,7 +135,7 @@ impl StateMachine for Kv {
             KvCommand::Cas { key, expect, value } => self.cas(key, expect, value),
             KvCommand::Batch(batch) => KvReply::Batch(self.execute_batch(batch)),
             KvCommand::Tick(tick) => {
-                self.tick(*tick);
+                self.tick(*tick, |_| false);
                 KvReply::Ticked
             }
             KvCommand::Cancel { key } => self.cancel(key),

@@ -77,9 +77,11 @@ impl KvCommand {
         }
     }
 
-    /// Whether the command can give a key a new time to live.
-    pub(crate) fn sets_ttl(&self) -> bool {
-        matches!(self, KvCommand::Batch(batch) if batch.iter().any(Txn::sets_ttl))
+    /// The keys to which the command can give a new TTL.
+    pub(crate) fn keys_with_new_ttls(&self) -> impl Iterator<Item = &Bytes> {
+        let batch = if let KvCommand::Batch(batch) = self { &batch[..] } else { &[] };
+        let ops = batch.iter().flat_map(|txn| &txn.ops);
+        ops.filter(|op| op.kind.may_start_ttl()).map(|op| &op.key)
     }
 
     /// Checks the sizes of all keys and values, and describes the command.
@@ -139,10 +141,14 @@ pub enum KvReply {
     /// [`crate::shardkv::Clerk::command_once`]).
     TokenReused,
     /// The replies to the first transactions of a batch, at least one. The store stops when these
-    /// replies contain [`kvapi::MAX_BATCH_BYTES`] of values, and does not execute the others.
+    /// replies contain [`kvapi::MAX_BATCH_BYTES`] of values, and does not execute the others. A
+    /// shard also stops before a transaction whose keys are locked, even before the first.
     Batch(Vec<TxnReply>),
     /// For [`KvCommand::Tick`].
     Ticked,
+    /// Not executed, and never will be: the first transaction of the batch has keys in a shard that
+    /// the group does not serve.
+    NotServed,
 }
 
 /// A read.

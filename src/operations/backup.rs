@@ -1,21 +1,18 @@
-//! Downloads the state of each group, and passes the keys of its shards to a backup.
+//! Finds the groups that serve the shards, and passes their keys to a backup.
 
 use super::access::{ClusterError, ClusterProcedures};
-use super::inventory::{CopyVersion, Inventory, SavedCopy};
+use super::cut::{Cut, CutAttempt, SourceGroup};
+use super::inventory::Inventory;
 use super::role::NodeRole;
-use crate::bugs::bug;
-use crate::engine::stream::{Decoder, Item};
-use crate::engine::{Checkpoint, Malformed, TableId};
 use crate::kvraft::StoredKey;
-use crate::raft::EntryId;
-use crate::rsm::download::Download;
-use crate::rsm::{Replica, ServiceClerk};
+use crate::rsm::ServiceClerk;
 use crate::shardkv::machine::ShardKv;
 use crate::shardkv::shard::Shard;
-use crate::shardkv::{self, GroupQuery, GroupSettings};
-use crate::shardmaster::{GroupId, ShardConfig, ShardId, shard_of};
+use crate::shardkv::{self, GroupQuery};
+use crate::shardmaster::{GroupId, ShardConfig, ShardId};
 use bytes::Bytes;
-use labrpc::{Index, NodeId};
+use futures::future::join_all;
+use labrpc::NodeId;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -24,6 +21,8 @@ use std::time::Duration;
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause before another attempt at shards that are moving.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// How long the first attempt holds back writes while it waits for checkpoints to begin.
+const FIRST_HOLD: Duration = Duration::from_millis(100);
 /// A wait for shards is announced once it has taken this long.
 const QUIET_WAIT: Duration = Duration::from_secs(1);
 
@@ -85,6 +84,13 @@ pub enum SaveError<E> {
     Unreadable(GroupId),
     #[error("no group serves shard {0}")]
     NotServed(u32),
+    #[error(
+        "{0} still has a node of release 0.1.4, so its keys cannot be saved at the same instant as \
+         the others; finish the upgrade, or use `cluster backup` of that release"
+    )]
+    NotUpgraded(GroupId),
+    #[error("shards kept moving, or groups were too slow to save them at one instant; retry")]
+    Unsettled,
 }
 
 impl ClusterProcedures<'_> {
@@ -97,12 +103,13 @@ impl ClusterProcedures<'_> {
     ) -> Result<Inventory, SaveError<S::Error>> {
         let collector = ShardCollector { client: self, patience, may_be_partial };
         let config = collector.configuration().await?;
-        let (saved, failed) = collector.save_shards(sink, config, &BTreeSet::new(), |_| {}).await?;
+        let (saved, cut, failed) =
+            collector.save_shards(sink, config, &BTreeSet::new(), |_| {}).await?;
         match saved.missing().first() {
             Some(first) if !may_be_partial || saved.copies.is_empty() => {
                 Err(failed.map_or(SaveError::NotServed(first.0), SaveError::Unavailable))
             }
-            _ => Ok(saved),
+            _ => cut.finish(sink, Vec::new()).map(|()| saved).map_err(SaveError::Sink),
         }
     }
 }
@@ -116,73 +123,99 @@ pub(super) struct ShardCollector<'a> {
 
 impl ShardCollector<'_> {
     /// Asks nothing of the `lost` groups, or of a lost controller. Returns the shards that the
-    /// groups have delivered, and a group that has failed.
+    /// groups have delivered, the rest of their keys, and a group that has failed.
     pub(super) async fn save_shards<S: BackupSink>(
         self,
-        writer: &mut S,
+        sink: &mut S,
         mut config: ShardConfig,
         lost: &BTreeSet<NodeRole>,
         show_wait: impl FnOnce(&str),
-    ) -> Result<(Inventory, Option<GroupId>), SaveError<S::Error>> {
+    ) -> Result<(Inventory, Cut, Option<GroupId>), SaveError<S::Error>> {
         let ShardCollector { client, patience, may_be_partial } = self;
         let env = client.env();
         let shards = config.shards.len() as u32;
-        let mut missing: BTreeSet<ShardId> = (0..shards).map(ShardId).collect();
-        let mut copies = BTreeMap::new();
         let mut show_wait = Some(show_wait);
-        let mut progress_at = env.now();
         let mut failed = BTreeSet::from_iter(lost.iter().filter_map(|role| role.group()));
+        let mut attempt = CutAttempt { client, shard_count: shards, patience, hold: FIRST_HOLD };
+        let mut first_setback = None;
+        let start = sink.position();
         loop {
-            for (group, servers) in self.sources(&config, &missing).await {
-                if missing.is_empty() || failed.contains(&group) {
-                    continue;
-                }
-                let source = SavedGroup { client, group, servers, shards, patience };
-                let start = writer.position();
-                match source.save(writer, &missing).await {
-                    Ok(saved) if saved.is_empty() => continue,
-                    Ok(saved) => {
-                        missing.retain(|shard| !saved.contains_key(shard));
-                        copies.extend(saved);
+            let sources = self.ask_sources(&config, &mut failed).await?;
+            let served = Vec::from_iter(sources.iter().flat_map(|it| &it.shards).copied());
+            let is_lost = |it: &ShardId| config.owner(*it).is_some_and(|it| failed.contains(&it));
+            let missing =
+                (0..shards).map(ShardId).filter(|it| !served.contains(it) && !is_lost(it));
+            let missing = Vec::from_iter(missing);
+            let waited = first_setback.map_or(Duration::ZERO, |at| env.now().since(at));
+            // A shard that is moving can be in the answers of two groups.
+            let is_moving = BTreeSet::from_iter(&served).len() < served.len();
+            if !is_moving && (missing.is_empty() || may_be_partial && waited > patience) {
+                match attempt.save(sink, sources).await {
+                    Ok(Some(mut cut)) => {
+                        let inventory =
+                            Inventory { shards, copies: std::mem::take(&mut cut.copies) };
+                        return Ok((inventory, cut, failed.first().copied()));
                     }
-                    Err(SaveError::Unavailable(..)) if may_be_partial => {
-                        writer.discard_after(start).map_err(SaveError::Sink)?;
-                        failed.insert(group);
+                    Ok(None) if waited > 2 * patience => return Err(SaveError::Unsettled),
+                    Ok(None) => attempt.hold = (2 * attempt.hold).min(patience),
+                    Err(SaveError::Unavailable(group)) if may_be_partial => {
+                        _ = failed.insert(group)
                     }
                     Err(error) => return Err(error),
                 }
-                progress_at = env.now();
-            }
-            let is_lost =
-                |shard: &ShardId| config.owner(*shard).is_some_and(|it| failed.contains(&it));
-            if missing.iter().all(is_lost) || env.now().since(progress_at) > patience {
-                break;
-            }
-            if let Some(show) = show_wait.take_if(|_| env.now().since(progress_at) >= QUIET_WAIT) {
+                sink.discard_after(start).map_err(SaveError::Sink)?;
+            } else if let Some(shard) = missing.first().filter(|_| waited > patience && !is_moving)
+            {
+                return Err(SaveError::NotServed(shard.0));
+            } else if let Some(show) = show_wait.take_if(|_| waited >= QUIET_WAIT && !is_moving) {
                 show(&format!(
                     "no working group serves {} of {shards} shards; waiting up to {patience:?} in \
                      case they are moving (see --timeout)",
-                    missing.len()
+                    shards as usize - served.len()
                 ));
             }
+            first_setback.get_or_insert(env.now());
             env.sleep(RETRY_INTERVAL).await;
             if !lost.contains(&NodeRole::Controller) {
                 config = self.configuration().await?;
             }
         }
-        Ok((Inventory { shards, copies }, failed.first().copied()))
     }
 
-    /// The groups that may serve the missing shards, with their servers.
-    async fn sources(
+    /// The groups that serve shards now. If the backup may be partial, adds those that do not
+    /// answer to the `failed` ones.
+    async fn ask_sources<E>(
         self,
         config: &ShardConfig,
-        missing: &BTreeSet<ShardId>,
-    ) -> BTreeMap<GroupId, Vec<NodeId>> {
+        failed: &mut BTreeSet<GroupId>,
+    ) -> Result<Vec<SourceGroup>, SaveError<E>> {
+        let mut groups = self.sources(config).await;
+        groups.retain(|group, _| !failed.contains(group));
+        let asking = groups.into_iter().map(async |(group, servers)| {
+            SourceGroup::ask(self.client, group, servers).await.ok_or(group)
+        });
+        let mut sources = Vec::new();
+        for answer in join_all(asking).await {
+            match answer {
+                Ok(source) => sources.extend(Some(source).filter(|it| !it.shards.is_empty())),
+                Err(group) if self.may_be_partial => _ = failed.insert(group),
+                Err(group) => return Err(SaveError::Unavailable(group)),
+            }
+        }
+        match sources.iter().find(|source| !source.is_upgraded) {
+            Some(old) if sources.len() > 1 && !self.may_be_partial => {
+                Err(SaveError::NotUpgraded(old.group))
+            }
+            _ => Ok(sources),
+        }
+    }
+
+    /// The groups that may serve shards, with their servers.
+    async fn sources(self, config: &ShardConfig) -> BTreeMap<GroupId, Vec<NodeId>> {
         // While a move is stuck, a group can serve shards of an earlier configuration.
         let mut groups =
             if self.may_be_partial { self.led_groups().await } else { BTreeMap::new() };
-        for owner in missing.iter().filter_map(|shard| config.owner(*shard)) {
+        for owner in config.shards.iter().flatten().copied() {
             groups.insert(owner, config.groups.get(&owner).cloned().unwrap_or_default());
         }
         groups
@@ -218,123 +251,5 @@ impl ShardCollector<'_> {
             }
         }
         latest
-    }
-}
-
-/// A group whose shards are saved.
-struct SavedGroup<'a> {
-    client: ClusterProcedures<'a>,
-    group: GroupId,
-    servers: Vec<NodeId>,
-    shards: u32,
-    patience: Duration,
-}
-
-impl SavedGroup<'_> {
-    /// Saves those of the wanted shards that the group serves now, and returns them.
-    async fn save<S: BackupSink>(
-        self,
-        writer: &mut S,
-        wanted: &BTreeSet<ShardId>,
-    ) -> Result<BTreeMap<ShardId, SavedCopy>, SaveError<S::Error>> {
-        let SavedGroup { client, group, servers, shards, patience } = self;
-        let env = client.env();
-        let policy = client.retry_policy();
-        let mut clerk = ServiceClerk::<ShardKv>::new(env, servers.clone(), shardkv::KINDS, policy);
-        // This read is linearizable: its index covers every write that was acknowledged before.
-        let status = clerk.query(GroupQuery::Status).await;
-        let (index, answer) = status.map_err(|_| SaveError::Unavailable(group))?;
-        let shardkv::GroupAnswer::Status(status) = answer else { return Ok(BTreeMap::new()) };
-        if !status.owned.iter().any(|shard| wanted.contains(shard)) {
-            return Ok(BTreeMap::new());
-        }
-        let index =
-            if bug!(in client.env().tuning(), BackupFromAnyCheckpoint) { Index(0) } else { index };
-        let mut download = Download::new(client.env(), servers.clone(), index, patience);
-        let mut now = None;
-        let start = writer.position();
-        let mut decoder = Decoder::default();
-        let mut state = None;
-        loop {
-            let chunk = download.next_chunk().await;
-            let chunk = chunk.map_err(|_| SaveError::Unavailable(group))?;
-            if chunk.offset == 0 {
-                writer.discard_after(start).map_err(SaveError::Sink)?;
-                decoder = Decoder::default();
-                now = client.wall_time(servers.clone()).await.map(|time| time.latest);
-            }
-            let mut keys = Vec::new();
-            let decoded = decoder.push(&chunk.data, |item| {
-                match item {
-                    Item::Head(head) => {
-                        state = Some(GroupState::new(
-                            client.0.group_settings(group, shards),
-                            head,
-                            wanted,
-                        )?)
-                    }
-                    Item::Row(table, key, row) => {
-                        keys.extend(state.as_ref().ok_or(Malformed)?.decode(
-                            table,
-                            (key, row),
-                            now,
-                        )?);
-                    }
-                }
-                Ok(())
-            });
-            let complete =
-                decoded.and_then(|()| if chunk.done { decoder.check_end() } else { Ok(()) });
-            complete.map_err(|_| SaveError::Unreadable(group))?;
-            writer.append(keys).map_err(SaveError::Sink)?;
-            if chunk.done {
-                return Ok(state.map(|it| it.copies(chunk.snapshot.last)).unwrap_or_default());
-            }
-        }
-    }
-}
-
-/// The head of a group's checkpoint. It tells which tables belong to which shards.
-struct GroupState {
-    replica: Replica<ShardKv>,
-    /// The wanted shards that the group serves.
-    shards: BTreeSet<ShardId>,
-}
-
-impl GroupState {
-    fn new(
-        settings: GroupSettings,
-        head: &[u8],
-        wanted: &BTreeSet<ShardId>,
-    ) -> Result<GroupState, Malformed> {
-        let checkpoint = Checkpoint { head: Bytes::copy_from_slice(head), ..Checkpoint::default() };
-        let replica = Replica::<ShardKv>::open(Default::default(), settings, &checkpoint)?;
-        let owned = replica.machine().owned().map(|(shard, _)| shard);
-        let shards = owned.filter(|shard| wanted.contains(shard)).collect();
-        Ok(GroupState { replica, shards })
-    }
-
-    /// `last` is the last entry that the checkpoint covers.
-    fn copies(&self, last: EntryId) -> BTreeMap<ShardId, SavedCopy> {
-        let saved = self.replica.machine().owned().filter(|(it, _)| self.shards.contains(it));
-        let copy = |shard| SavedCopy { version: Some(CopyVersion::of(shard, last)), doubt: None };
-        saved.map(|(id, shard)| (id, copy(shard))).collect()
-    }
-
-    /// `None` for a row that is no key of a wanted shard: it belongs to an index, for example, or
-    /// to a copy that is moving.
-    fn decode(
-        &self,
-        table: TableId,
-        (key, row): (&[u8], &[u8]),
-        now: Option<u64>,
-    ) -> Result<Option<SavedKey>, Malformed> {
-        let group = self.replica.machine();
-        let shard = shard_of(key, group.current().shards.len() as u32);
-        let Some(owned) = group.shard(shard).filter(|_| self.shards.contains(&shard)) else {
-            return Ok(None);
-        };
-        let stored = owned.kv.decode_row(table, row)?;
-        Ok(stored.map(|it| SavedKey::new(Bytes::copy_from_slice(key), it, owned, now)))
     }
 }

@@ -8,6 +8,7 @@ mod access;
 mod backup;
 mod contents;
 mod cursor;
+mod cut;
 mod handover;
 mod holdings;
 mod incarnation;

@@ -7,7 +7,7 @@
 //! incarnation.
 
 use super::access::{ADMIN_TIMEOUT, ClusterError, ClusterProcedures};
-use super::backup::{BackupSink, SaveError, SavedKey, ShardCollector};
+use super::backup::{BackupSink, SaveError, ShardCollector};
 use super::holdings::{DrainState, Holdings};
 use super::inventory::{CopyDoubt, CopyVersion, Inventory, SavedCopy};
 use super::node::query_server;
@@ -29,8 +29,6 @@ use std::time::Duration;
 
 /// The time for a server to say that it runs.
 const SURVEY_TIMEOUT: Duration = Duration::from_secs(3);
-/// The number of keys that go to the backup at once.
-const BATCH_KEYS: usize = 1 << 10;
 
 /// What a recovery needs from the machine that it runs on.
 pub trait RecoverySite: Send {
@@ -132,7 +130,7 @@ impl ClusterProcedures<'_> {
         let patience = self.retry_policy().deadline;
         let collector = ShardCollector { client: self, patience, may_be_partial: true };
         let saved = collector.save_shards(sink, config, &lost, |reason| site.show_wait(reason));
-        let (mut inventory, _) = saved.await?;
+        let (mut inventory, cut, _) = saved.await?;
         let missing = inventory.missing();
         let is_needed = !missing.is_empty();
         let statuses = if is_needed { self.group_statuses(&views).await } else { BTreeMap::new() };
@@ -160,8 +158,9 @@ impl ClusterProcedures<'_> {
             }));
         }
         let mut history = has_controller.then(BTreeMap::new);
+        let mut copies = Vec::new();
         for (shard, FoundCopy { shard: copy, version, group, until }) in found {
-            save_keys(sink, &copy).map_err(SaveError::Sink)?;
+            copies.push(copy);
             let has_moved =
                 self.may_have_moved((shard, group, until), &statuses, &mut history).await;
             let doubt = if has_moved { CopyDoubt::Moved } else { CopyDoubt::Unconfirmed };
@@ -169,6 +168,7 @@ impl ClusterProcedures<'_> {
                 .copies
                 .insert(shard, SavedCopy { version: Some(version), doubt: Some(doubt) });
         }
+        cut.finish(sink, copies).map_err(SaveError::Sink)?;
         Ok(Some(RecoveryReport { lost: majorities, inventory }))
     }
 
@@ -266,14 +266,4 @@ fn keep_newest(
             found.insert(shard, FoundCopy { shard: copy.clone(), version, group, until });
         }
     }
-}
-
-fn save_keys<S: BackupSink>(sink: &mut S, shard: &Shard) -> Result<(), S::Error> {
-    let saved =
-        |key: Bytes| shard.kv.stored_key(&key).map(|it| SavedKey::new(key, it, shard, None));
-    let mut keys = shard.kv.iter().filter_map(|(key, ..)| saved(key)).peekable();
-    while keys.peek().is_some() {
-        sink.append(keys.by_ref().take(BATCH_KEYS).collect())?;
-    }
-    Ok(())
 }

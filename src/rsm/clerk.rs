@@ -71,12 +71,19 @@ pub enum Failure {
     /// The command was not executed and will not be: it exceeds a limit.
     #[error("not executed: {0}")]
     TooLarge(#[from] TooLarge),
-    /// The command was not executed and will not be: its keys belong to several shards.
+    /// The command was not executed and will not be: its keys belong to several shards, and a group
+    /// still has a server of the previous release.
     #[error(
-        "not executed: the keys belong to different shards; give them the same hash tag, as in \
-         `{{user1}}.name` and `{{user1}}.mail`"
+        "not executed: the keys are in several shards, and a node still runs release 0.1.4; finish \
+         the upgrade first"
     )]
     CrossShard,
+    /// The command was not executed and will not be: it has a token, and keys in several shards.
+    #[error("not executed: a command with a token must have all its keys in one shard")]
+    TokenAcrossShards,
+    /// The command was not executed and will not be: a key was still locked at the deadline.
+    #[error("not executed: other transactions kept a key locked until the deadline; retry later")]
+    Locked,
     /// The command was not executed and will not be: an operation has a condition, although its
     /// kind [takes none](kvapi::OpKind::takes_condition).
     #[error(
@@ -107,6 +114,8 @@ impl Failure {
             Failure::Unavailable
             | Failure::TooLarge(_)
             | Failure::CrossShard
+            | Failure::TokenAcrossShards
+            | Failure::Locked
             | Failure::InvalidCondition => false,
         }
     }

@@ -25,6 +25,7 @@ pub struct Download {
     patience: Duration,
     /// The position in `servers` of the server to ask.
     server: usize,
+    preferred: Option<usize>,
     /// The index of the checkpoint, and the offset of its next chunk.
     next: Option<(Index, u64)>,
     pace: Pace,
@@ -39,10 +40,18 @@ impl Download {
             covers,
             patience,
             server: 0,
+            preferred: None,
             next: None,
             pace: Pace::default(),
             log: None,
         }
+    }
+
+    /// Begins with this server, and waits while it writes the checkpoint.
+    pub fn preferring(mut self, server: NodeId) -> Download {
+        self.preferred = self.servers.iter().position(|other| *other == server);
+        self.server = self.preferred.unwrap_or(0);
+        self
     }
 
     /// Lets the group commit a new entry, which the checkpoint then covers too. Call this first.
@@ -77,6 +86,9 @@ impl Download {
                     self.advance(&chunk, asked_at);
                     return Ok(*chunk);
                 }
+                Some(Response::Busy)
+                    if self.preferred == Some(self.server)
+                        && self.env.now().since(start) < self.patience / 4 => {}
                 // A lost message is no reason to discard what has arrived.
                 None if offset > 0 && self.env.now().since(start) < self.patience / 2 => {}
                 _ => (self.server, self.next) = ((self.server + 1) % self.servers.len(), None),

@@ -264,9 +264,10 @@ pub fn replica_reply(answer: ClerkReply, staleness: Option<Staleness>) -> Replic
 pub fn to_call_error(failure: Failure) -> CallError {
     match failure {
         Failure::TooLarge(it) if it.is_lack_of_room() => CallError::Refused,
-        Failure::TooLarge(_) | Failure::CrossShard | Failure::InvalidCondition => {
-            CallError::Unsupported
-        }
+        Failure::TooLarge(_)
+        | Failure::CrossShard
+        | Failure::TokenAcrossShards
+        | Failure::InvalidCondition => CallError::Unsupported,
         _ if failure.may_have_executed() => CallError::Unknown,
         _ => CallError::Refused,
     }

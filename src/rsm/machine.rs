@@ -75,6 +75,27 @@ pub trait StateMachine: Debug + Send + Sized + 'static {
     /// Answers a query from the current state.
     fn query(&self, query: &Self::Query) -> Self::Answer;
 
+    /// True if a command would meet a lock that a later command releases. A leader then lets the
+    /// command wait for a while before it logs it.
+    fn meets_lock(&self, _command: &Self::Command) -> bool {
+        false
+    }
+
+    /// Whether a lock keeps this state from answering a linearizable query. The query has been
+    /// waiting since the entry `began` was applied.
+    fn query_meets_lock(
+        &self,
+        _query: &Self::Query,
+        _began: Index,
+    ) -> Option<LockedQuery<Self::Answer>> {
+        None
+    }
+
+    /// The number of transactions that the state still has to finish.
+    fn open_transaction_count(&self) -> usize {
+        0
+    }
+
     /// True if the answer says that this service cannot answer the query.
     fn is_query_refusal(_answer: &Self::Answer) -> bool {
         false
@@ -115,6 +136,14 @@ pub trait StateMachine: Debug + Send + Sized + 'static {
     fn is_cancelled(_reply: &Self::Reply) -> bool {
         false
     }
+}
+
+/// What a server does with a query that meets a lock.
+pub struct LockedQuery<A> {
+    /// Whether the query waits for a while.
+    pub waits: bool,
+    /// The answer if the lock remains.
+    pub answer: A,
 }
 
 /// What a server needs to know about a command without executing it.

@@ -51,7 +51,9 @@ pub mod wall_clock;
 pub use crate::bugs::Bug;
 pub use clerk::{Failure, RetryPolicy, ServiceClerk};
 pub use config::{EngineConfig, EngineKind, Reads, ServiceConfig};
-pub use machine::{CommandInfo, Malformed, OwnSessions, StateMachine, Tables, TooLarge};
+pub use machine::{
+    CommandInfo, LockedQuery, Malformed, OwnSessions, StateMachine, Tables, TooLarge,
+};
 pub use message::{Consistency, Kinds, ReplicaAnswer, Request, Response, Staleness};
 pub use observation::{Observation, Observer};
 pub use reconciler::Reconciler;

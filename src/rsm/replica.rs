@@ -98,7 +98,7 @@ impl<M: StateMachine> Replica<M> {
         }
     }
 
-    pub(super) fn tuned(mut self, tuning: &Tuning) -> Replica<M> {
+    pub(crate) fn tuned(mut self, tuning: &Tuning) -> Replica<M> {
         self.machine.tune(tuning);
         self
     }
@@ -152,6 +152,7 @@ impl<M: StateMachine> Replica<M> {
                 }
             }
             Ok(LogCommand::Sessionless(command)) => {
+                self.generated_bytes += M::admit(&command).map_or(0, |it| it.generated_bytes);
                 ApplyOutcome::SessionlessDone(index, self.machine.apply(index, &command))
             }
             Ok(LogCommand::ReadBarrier) | Err(_) => ApplyOutcome::Nothing,

@@ -17,6 +17,7 @@ mod bugs;
 mod checkpoints;
 mod encoding;
 pub(crate) mod holding;
+mod locked;
 mod parts;
 mod queues;
 mod reads;
@@ -29,6 +30,7 @@ use self::admission::Admission;
 use self::checkpoints::Checkpoints;
 use self::encoding::{encoded, is_sessionless};
 use self::holding::HeldRequests;
+use self::locked::LockedRequests;
 use self::reads::{IndexedReads, Readers};
 use self::reconciling::{BackgroundCommand, Reconciling};
 use super::bugs::bug;
@@ -129,6 +131,7 @@ impl Server {
             queued_barrier_reads: Vec::new(),
             barrier_in_flight: false,
             held: HeldRequests::new(),
+            locked: LockedRequests::new(),
             has_lease,
             has_noops,
             has_caught_up: false,
@@ -199,6 +202,7 @@ struct Driver<M: StateMachine> {
     queued_barrier_reads: Readers<M>,
     barrier_in_flight: bool,
     held: HeldRequests<M>,
+    locked: LockedRequests<M>,
     /// True if each leader begins its term with a no-op.
     has_noops: bool,
     /// True if leases are enabled. A read may then need no round of heartbeats.
@@ -248,6 +252,7 @@ impl<M: StateMachine> Driver<M> {
             self.check_leadership();
             progress |= self.poll_reconciler(context);
             progress |= self.release_held();
+            progress |= self.poll_locked(context);
             progress |= self.poll_admission(context);
             if let Err(error) = self.replica.view().check() {
                 return Poll::Ready(error.into());
@@ -276,13 +281,14 @@ impl<M: StateMachine> Driver<M> {
                 handler(request);
                 continue;
             }
-            self.handle(request);
+            self.handle(request, true);
         }
         self.confirm_reads();
         progress
     }
 
-    fn handle(&mut self, request: labrpc::Request) {
+    /// `may_wait` is false for a command that has already waited for locks.
+    fn handle(&mut self, request: labrpc::Request, may_wait: bool) {
         match labgob::decode(&request.body) {
             Ok(Request::Export { index, offset }) => self.export(request, index, offset),
             Ok(_) if settings::NEEDLESS_REFUSALS.happens(&self.env) => self.turn_away(&request),
@@ -297,7 +303,14 @@ impl<M: StateMachine> Driver<M> {
                     encoded(&command),
                 );
             }
-            Ok(Request::Operate { .. }) if self.is_behind() => self.hold_command(request),
+            Ok(Request::Operate { .. } | Request::ApplyIdempotent(_)) if self.is_behind() => {
+                self.hold_command(request);
+            }
+            Ok(Request::Operate { command, .. } | Request::ApplyIdempotent(command))
+                if may_wait && self.must_wait_for_locks(&command) =>
+            {
+                self.wait_for_locks(request, command);
+            }
             Ok(Request::Operate { session, seq, command }) => {
                 self.submit_command(request, session, seq, command);
             }
@@ -356,10 +369,7 @@ impl<M: StateMachine> Driver<M> {
             }
             return self.respond(&request, self.response(&outcome));
         }
-        let prepared = match &mut self.reconciler {
-            Some(reconciler) => reconciler.prepare(self.replica.machine(), &command),
-            None => Poll::Ready(None),
-        };
+        let prepared = self.prepare(&command);
         let Poll::Ready(prepared) = prepared else { return self.hold_command(request) };
         if self.admit(OperationKey::Operate(session, seq), &request, info) {
             let command = match prepared {
@@ -378,13 +388,22 @@ impl<M: StateMachine> Driver<M> {
             Err(error) => return self.respond(&request, Response::TooLarge(error)),
         };
         if !info.is_idempotent {
-            self.respond(&request, Response::Malformed);
-        } else {
-            // Equal idempotent commands share one log entry, whichever clients sent them.
-            let bytes = labgob::encode(&command).expect("the command was decoded from a request");
-            let key = OperationKey::Idempotent(digest::of(&bytes));
-            self.submit(key, request, encoded(&LogCommand::Sessionless(command)));
+            return self.respond(&request, Response::Malformed);
         }
+        let Poll::Ready(prepared) = self.prepare(&command) else {
+            return self.hold_command(request);
+        };
+        // Equal idempotent commands share one log entry, whichever clients sent them.
+        let key = OperationKey::Idempotent(digest::of(&request.body));
+        if self.admit(key, &request, info) {
+            let command = LogCommand::Sessionless(prepared.unwrap_or(command));
+            self.submit(key, request, encoded(&command));
+        }
+    }
+
+    fn prepare(&mut self, command: &M::Command) -> Poll<Option<M::Command>> {
+        let Some(reconciler) = &mut self.reconciler else { return Poll::Ready(None) };
+        reconciler.prepare(self.replica.machine(), command)
     }
 
     /// Proposes a client's command, unless an earlier try is still in flight.

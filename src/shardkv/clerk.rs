@@ -5,16 +5,20 @@
 //! Because a shard's sessions move with it, the command is executed at most once.
 //! `Clerk::run_write` assigns the number, and `Clerk::request` is the retry loop.
 
+mod groups;
 mod scan;
 
+use self::groups::GroupLink;
 pub use self::scan::{ScanCursor, Scanned};
 use super::machine::ShardKv;
-use super::operation::{GroupAnswer, GroupCommand, GroupQuery, GroupReply, GroupStatus};
+use super::operation::{
+    GroupAnswer, GroupCommand, GroupQuery, GroupReply, GroupStatus, LogPosition,
+};
 use super::server_config::KINDS;
 use super::shard::Executed;
+use super::transaction::Patience;
+use super::transaction::message::TxnId;
 use crate::kvraft;
-use crate::kvraft::clerk::check_conditions;
-use crate::kvraft::store::limits::{check_batch, first_key};
 use crate::rsm::clerk::{MAX_BACKOFF_FACTOR, out_of_space};
 use crate::rsm::{
     self, Consistency, Failure, ReplicaAnswer, Request, Response, RetryPolicy, SessionId,
@@ -22,16 +26,9 @@ use crate::rsm::{
 };
 use crate::shardmaster::{self, ConfigNum, GroupId, ShardConfig, ShardId, ShardMaster, shard_of};
 use bytes::Bytes;
-use kvapi::{ChangePage, Txn, TxnReply};
-use labrpc::{Env, Event, Index, NodeId, Time};
+use kvapi::ChangePage;
+use labrpc::{Env, Event, NodeId, Time};
 use std::collections::BTreeMap;
-
-/// An entry of a group's log.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct LogPosition {
-    pub group: GroupId,
-    pub index: Index,
-}
 
 /// The result of a read on any server of a group.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -47,7 +44,8 @@ pub struct ReplicaRead {
 }
 
 /// A response from [`rsm::ServiceClerk::request`]. The group may still have rejected the request.
-type GroupResponse = Response<GroupReply, GroupAnswer>;
+pub(super) type GroupResponse = Response<GroupReply, GroupAnswer>;
+pub(super) type GroupRequest = Request<GroupCommand, GroupQuery>;
 
 /// A client of the sharded store. Its operations run sequentially.
 ///
@@ -55,27 +53,28 @@ type GroupResponse = Response<GroupReply, GroupAnswer>;
 /// Every operation can fail. The [`Failure`] tells whether the command may have been executed. No
 /// command is executed twice.
 pub struct Clerk {
-    env: Env,
-    retry_policy: RetryPolicy,
+    pub(super) env: Env,
+    pub(super) retry_policy: RetryPolicy,
     /// Registers the session and provides the configurations.
     master: rsm::ServiceClerk<ShardMaster>,
     masters: rsm::SharedServers,
     /// The latest known configuration.
-    config: Option<ShardConfig>,
+    pub(super) config: Option<ShardConfig>,
     /// An earlier configuration to try once, because a group has not adopted the latest one yet.
     older: Option<ShardConfig>,
     /// True if the last operation timed out. A short operation may spend all its time on a group
     /// that no longer serves the shard, so the next one first reads the configuration.
     config_is_doubtful: bool,
-    /// A clerk for each contacted group, with the servers that it was created for.
-    groups: BTreeMap<GroupId, (Vec<NodeId>, rsm::ServiceClerk<ShardKv>)>,
+    /// The groups that the clerk has contacted.
+    groups: BTreeMap<GroupId, GroupLink>,
     /// See [`Clerk::avoid`].
     silent: Vec<NodeId>,
-    session: Option<SessionId>,
+    pub(super) session: Option<SessionId>,
     /// The sequence number of the last command, in any group.
     seq: u64,
     /// Whether a group has ever refused a command from this clerk for lack of disk space.
     was_refused: bool,
+    pub(super) patience: Patience,
 }
 
 impl Clerk {
@@ -105,13 +104,14 @@ impl Clerk {
             session: None,
             seq: 0,
             was_refused: false,
+            patience: Patience::default(),
         }
     }
 
     pub fn set_retry_policy(&mut self, retry_policy: RetryPolicy) {
         self.retry_policy = retry_policy;
         self.master.set_retry_policy(retry_policy);
-        self.groups.values_mut().for_each(|(_, clerk)| clerk.set_retry_policy(retry_policy));
+        self.groups.values_mut().for_each(|link| link.clerk.set_retry_policy(retry_policy));
     }
 
     /// Tells the clerk that these servers seem to be down, so that it starts looking for a leader
@@ -147,27 +147,42 @@ impl Clerk {
         command: kvraft::KvCommand,
         token: Option<Bytes>,
     ) -> Result<(LogPosition, kvraft::KvReply), Failure> {
+        let deadline = self.env.now() + self.retry_policy.deadline;
+        match (command, token) {
+            (kvraft::KvCommand::Batch(batch), None) => {
+                let (position, replies) = self.transact(batch).await?;
+                Ok((position, kvraft::KvReply::Batch(replies)))
+            }
+            (command, token) => self.write(command, token, deadline).await,
+        }
+    }
+
+    /// Sends a command to the owner of its first key.
+    pub(super) async fn write(
+        &mut self,
+        command: kvraft::KvCommand,
+        token: Option<Bytes>,
+        deadline: Time,
+    ) -> Result<(LogPosition, kvraft::KvReply), Failure> {
         let key = command.key().clone();
+        let has_token = token.is_some();
         let command = match token {
             None => GroupCommand::Client(command),
             Some(token) => GroupCommand::ClientOnce { token, command },
         };
         ShardKv::admit(&command)?;
-        let deadline = self.env.now() + self.retry_policy.deadline;
         let target = || Target::Key(key.clone());
         if self.was_refused
-            && let Some((_, clerk, _)) = self.route(&target())
+            && let Some((_, link)) = self.route(&target())
         {
-            clerk.check_room(&command).await?;
+            link.clerk.check_room(&command).await?;
         }
-        let session = match self.session {
-            Some(session) => session,
-            // If the registration fails, the command itself was never sent.
-            None => self.register(deadline).await.map_err(|_| Failure::Unavailable)?,
+        let TxnId { session, seq } = self.next_id(deadline).await?;
+        let request = Request::Operate { session, seq, command };
+        let mut answer = match self.request(target(), &request, deadline).await {
+            Err(Failure::CrossShard) if has_token => return Err(Failure::TokenAcrossShards),
+            answer => answer?,
         };
-        self.seq += 1;
-        let request = Request::Operate { session, seq: self.seq, command };
-        let mut answer = self.request(target(), &request, deadline).await?;
         if let Some((cancel, refusal)) = out_of_space::cancellation::<ShardKv>(&request, &answer.1)
         {
             self.was_refused = true;
@@ -183,7 +198,6 @@ impl Clerk {
                 }
             }
             (_, Response::TooLarge(error)) => Err(error.into()),
-            (_, Response::RefusedByState(GroupReply::CrossShard)) => Err(Failure::CrossShard),
             (_, Response::Expired) => {
                 self.session = None;
                 let shards = self.config.as_ref().map(|config| config.shards.len() as u32);
@@ -195,11 +209,19 @@ impl Clerk {
         }
     }
 
-    async fn register(&mut self, deadline: Time) -> Result<SessionId, Failure> {
-        let session = self.master.register(deadline).await?;
+    /// The session, which it registers first if necessary, and the next sequence number.
+    pub(super) async fn next_id(&mut self, deadline: Time) -> Result<TxnId, Failure> {
+        let session = match self.session {
+            Some(session) => session,
+            None => {
+                self.seq = 0;
+                // If the registration fails, the command itself was never sent.
+                self.master.register(deadline).await.map_err(|_| Failure::Unavailable)?
+            }
+        };
         self.session = Some(session);
-        self.seq = 0;
-        Ok(session)
+        self.seq += 1;
+        Ok(TxnId { session, seq: self.seq })
     }
 
     /// The latest known configuration.
@@ -246,39 +268,24 @@ impl Clerk {
     ) -> Result<(LogPosition, kvraft::KvAnswer, Option<Staleness>), Failure> {
         let deadline = self.env.now() + self.retry_policy.deadline;
         let request = Request::ReplicaQuery { query, consistency };
-        let (group, response) = self.request(Target::Key(key), &request, deadline).await?;
-        match response.into_replica_answer() {
-            Some(ReplicaAnswer { answer: GroupAnswer::Found(answer), index, staleness }) => {
-                Ok((LogPosition { group, index }, answer, staleness))
+        loop {
+            let (group, response) =
+                self.request(Target::Key(key.clone()), &request, deadline).await?;
+            match response.into_replica_answer() {
+                Some(ReplicaAnswer { answer: GroupAnswer::Found(answer), index, staleness }) => {
+                    return Ok((LogPosition { group, index }, answer, staleness));
+                }
+                Some(ReplicaAnswer { answer: GroupAnswer::Locked, .. }) => {
+                    self.pause(deadline).await
+                }
+                _ => return Err(Failure::Unknown),
             }
-            _ => Err(Failure::Unknown),
         }
     }
 
     /// Returns the value of a key, or `None` if the key is absent.
     pub async fn get(&mut self, key: impl Into<Bytes>) -> Result<Option<Bytes>, Failure> {
         Ok(self.read(key).await?.1)
-    }
-
-    /// Executes transactions on the keys of one shard in order, as one command, or as a query if
-    /// they only read. Returns the log position and the replies. There may be fewer replies than
-    /// transactions, as [`kvraft::KvReply::Batch`] explains.
-    pub async fn transact(
-        &mut self,
-        batch: Vec<Txn>,
-    ) -> Result<(LogPosition, Vec<TxnReply>), Failure> {
-        check_conditions(&batch)?;
-        if batch.iter().all(Txn::is_read_only) {
-            check_batch(&batch)?;
-            let target = Target::Key(first_key(&batch).clone());
-            let (position, answer) = self.query(target, GroupQuery::Batch(batch)).await?;
-            let kvraft::KvAnswer::Batch(replies) = answer else { return Err(Failure::Unknown) };
-            return Ok((position, replies));
-        }
-        match self.run_write(kvraft::KvCommand::Batch(batch), None).await? {
-            (position, kvraft::KvReply::Batch(replies)) => Ok((position, replies)),
-            _ => Err(Failure::Unknown),
-        }
     }
 
     /// The changes in a shard to keys with this prefix, after the revision `after`. To learn the
@@ -308,7 +315,6 @@ impl Clerk {
             (group, Response::Read { index, answer: GroupAnswer::Found(answer) }) => {
                 Ok((LogPosition { group, index }, answer))
             }
-            (_, Response::Read { answer: GroupAnswer::CrossShard, .. }) => Err(Failure::CrossShard),
             _ => Err(Failure::Unknown),
         }
     }
@@ -368,10 +374,10 @@ impl Clerk {
 
     /// Sends a request to the owner of a shard, and to the next owner if the shard moves, until a
     /// group executes it. Also returns that group.
-    async fn request(
+    pub(super) async fn request(
         &mut self,
         target: Target,
-        request: &Request<GroupCommand, GroupQuery>,
+        request: &GroupRequest,
         deadline: Time,
     ) -> Result<(GroupId, GroupResponse), Failure> {
         // A large page may finish arriving after the deadline, because the caller of a scan cannot
@@ -396,11 +402,13 @@ impl Clerk {
                 self.config_is_doubtful = true;
                 return Err(if may_be_executed { Failure::Unknown } else { Failure::Unavailable });
             }
-            if let Some((group, clerk, servers)) = self.route(&target) {
+            let shard_count = self.config.as_ref().map_or(1, |config| config.shards.len() as u32);
+            if let Some((group, link)) = self.route(&target) {
+                let servers = link.servers.len() as u32;
                 // Do not wait for a dead group until the deadline: another group may own the shard
                 // by now.
                 let until = deadline.min(now + policy.attempt_timeout * servers + policy.backoff);
-                let answer = clerk.request_with_overtime(request, until, end).await;
+                let answer = link.request(request, shard_count, until, end).await;
                 if let Some(failure) = answer
                     .as_ref()
                     .ok()
@@ -409,6 +417,10 @@ impl Clerk {
                     return Err(failure);
                 }
                 match answer {
+                    Ok(
+                        Response::RefusedByState(GroupReply::CrossShard)
+                        | Response::Read { answer: GroupAnswer::CrossShard, .. },
+                    ) => return Err(Failure::CrossShard),
                     Ok(response) if !is_not_served(&response) => return Ok((group, response)),
                     // This group has an older configuration. The owner in that configuration may
                     // not have adopted the latest one either, and then it still serves the shard.
@@ -435,9 +447,9 @@ impl Clerk {
                 // requests without asking the other servers, so it may not know that the group has
                 // a new leader.
                 if backoff_factor == MAX_BACKOFF_FACTOR
-                    && let Some((_, clerk, _)) = self.route(&target)
+                    && let Some((_, link)) = self.route(&target)
                 {
-                    clerk.skip_leader();
+                    link.clerk.skip_leader();
                 }
                 backoff_factor = (backoff_factor * 2).min(MAX_BACKOFF_FACTOR);
             }
@@ -498,11 +510,8 @@ impl Clerk {
         }
     }
 
-    /// The presumed owner of the shard, a clerk for this group, and the number of its servers.
-    fn route(
-        &mut self,
-        target: &Target,
-    ) -> Option<(GroupId, &mut rsm::ServiceClerk<ShardKv>, u32)> {
+    /// The presumed owner of the shard, and the link to it.
+    fn route(&mut self, target: &Target) -> Option<(GroupId, &mut GroupLink)> {
         let config = self.older.as_ref().or(self.config.as_ref())?;
         let shard = match target {
             Target::Key(key) => shard_of(key, config.shards.len() as u32),
@@ -510,20 +519,28 @@ impl Clerk {
         };
         let group = config.owner(shard)?;
         let servers = config.groups.get(&group)?;
-        let clerk =
-            || rsm::ServiceClerk::new(self.env.clone(), servers.clone(), KINDS, self.retry_policy);
-        let known = self.groups.entry(group).or_insert_with(|| (servers.clone(), clerk()));
-        if known.0 != *servers {
-            *known = (servers.clone(), clerk());
+        let new_link = || GroupLink {
+            servers: servers.clone(),
+            clerk: rsm::ServiceClerk::new(
+                self.env.clone(),
+                servers.clone(),
+                KINDS,
+                self.retry_policy,
+            ),
+            is_upgraded: false,
+        };
+        let link = self.groups.entry(group).or_insert_with(new_link);
+        if link.servers != *servers {
+            *link = new_link();
         }
-        known.1.avoid(&self.silent);
-        known.1.stops_at_unlisted_leader = true;
-        Some((group, &mut known.1, servers.len() as u32))
+        link.clerk.avoid(&self.silent);
+        link.clerk.stops_at_unlisted_leader = true;
+        Some((group, link))
     }
 }
 
 /// The shard that a request concerns.
-enum Target {
+pub(super) enum Target {
     /// The shard of this key.
     Key(Bytes),
     Shard(ShardId),
@@ -533,6 +550,7 @@ enum Target {
 fn wrong_group(response: &GroupResponse) -> Option<(ConfigNum, u32)> {
     match response {
         Response::RefusedByState(GroupReply::WrongGroup { config, shards })
+        | Response::Done { reply: GroupReply::WrongGroup { config, shards }, .. }
         | Response::Read { answer: GroupAnswer::WrongGroup { config, shards }, .. }
         | Response::StaleRead { answer: GroupAnswer::WrongGroup { config, shards }, .. } => {
             Some((*config, *shards))
@@ -544,7 +562,10 @@ fn wrong_group(response: &GroupResponse) -> Option<(ConfigNum, u32)> {
 /// True if the group does not serve the shard, or not yet.
 fn is_not_served(response: &GroupResponse) -> bool {
     match response {
-        Response::RefusedByState(reply) => *reply != GroupReply::CrossShard,
+        Response::RefusedByState(_) => true,
+        Response::Done { reply, .. } => {
+            matches!(reply, GroupReply::WrongGroup { .. } | GroupReply::NotReady { .. })
+        }
         Response::Read { answer, .. } | Response::StaleRead { answer, .. } => {
             matches!(answer, GroupAnswer::WrongGroup { .. } | GroupAnswer::NotReady { .. })
         }

@@ -1,5 +1,5 @@
 //! Dispatches each committed command. A client's command goes to `serving.rs`, and the steps of a
-//! migration go to `handoff.rs`.
+//! migration go to `handoff.rs`. Those of two-phase commit go to `transaction/participant.rs`.
 
 use super::bugs::bug;
 use super::machine::ShardKv;
@@ -9,8 +9,8 @@ use crate::rsm::sessions::{ApplyOutcome, SessionId};
 use labrpc::Index;
 
 impl ShardKv {
-    /// Executes one of the group's own commands.
-    pub(super) fn apply_own(&mut self, command: &GroupCommand) -> GroupReply {
+    /// Executes a command that needs no session.
+    pub(super) fn apply_own(&mut self, index: Index, command: &GroupCommand) -> GroupReply {
         match command {
             // A client's command needs a session and goes through `apply_once`.
             GroupCommand::Client(_)
@@ -28,8 +28,9 @@ impl ShardKv {
                 self.tick(ticks, None);
                 GroupReply::Changed(true)
             }
-            GroupCommand::EnableStamps => {
-                GroupReply::Changed(!std::mem::replace(&mut self.has_stamps, true))
+            GroupCommand::Txn(command) => self.apply_step(index, command),
+            GroupCommand::Upgrade => {
+                GroupReply::Changed(!std::mem::replace(&mut self.is_upgraded, true))
             }
             GroupCommand::StampedTicks { stamp, ticks } => {
                 self.tick(ticks, Some(*stamp));

@@ -80,9 +80,10 @@ impl ShardKv {
     fn freeze(&mut self, shard: ShardId, to: Option<GroupId>) {
         bug!(self, TtlLostInMove => self.drop_ttls(shard));
         let Some(owned) = self.owned.remove(&shard) else { return };
-        self.track_expiry(shard);
+        self.track(shard);
         let hash = owned.digest();
         bug!(self, DedupNotMigrated => let owned = owned.without_sessions());
+        bug!(self, LocksNotMigrated => let owned = owned.without_locks());
         self.frozen.insert((shard, self.current.num), Frozen::new(to, owned));
         self.emit(shard, ShardChange::Frozen { to: to.map(|group| group.0), hash });
     }
@@ -149,7 +150,7 @@ impl ShardKv {
             return false;
         }
         let is_complete = self.incoming.change(&shard, |incoming| {
-            incoming.add((shard, config), piece, self.has_stamps);
+            incoming.add((shard, config), piece, self.is_upgraded);
             incoming.received >= total
         });
         if is_complete == Some(true) {

@@ -20,10 +20,12 @@ use crate::kvraft::operation as kv;
 use crate::kvraft::store::expiry::ClockStatus;
 use crate::kvraft::store::limits::within;
 use crate::rsm::digest;
-use crate::rsm::machine::{CommandInfo, Malformed, OwnSessions, StateMachine, Tables, TooLarge};
+use crate::rsm::machine::{
+    CommandInfo, LockedQuery, Malformed, OwnSessions, StateMachine, Tables, TooLarge,
+};
 use crate::shardmaster::types::{ConfigNum, GroupId, ShardConfig, ShardId, shard_of};
 use labrpc::{Event, Index, Tuning};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The state of a group.
 #[derive(Clone, Debug)]
@@ -46,8 +48,10 @@ pub struct ShardKv {
     pub(super) awaiting_delete: DigestTable<(ShardId, ConfigNum), ShardSource>,
     /// The owned shards in which some key has a TTL. Derived from `owned`.
     pub(super) expiring: BTreeMap<ShardId, ClockStatus>,
-    /// See [`GroupCommand::EnableStamps`].
-    pub(super) has_stamps: bool,
+    /// The owned shards that have open transactions. Derived from `owned`.
+    pub(super) locking: BTreeSet<ShardId>,
+    /// See [`GroupCommand::Upgrade`].
+    pub(super) is_upgraded: bool,
     /// Events for observers; not replicated state.
     pub(super) events: Vec<Event>,
 }
@@ -129,7 +133,7 @@ impl ShardKv {
             .chain([digest::of(&self.current)])
             .reduce(digest::mix)
             .expect("there are tables")
-            ^ u64::from(self.has_stamps)
+            ^ u64::from(self.is_upgraded)
     }
 }
 
@@ -156,7 +160,8 @@ impl StateMachine for ShardKv {
             unassigned: DigestTable::new(),
             awaiting_delete: DigestTable::new(),
             expiring: BTreeMap::new(),
-            has_stamps: false,
+            locking: BTreeSet::new(),
+            is_upgraded: false,
             events: Vec::new(),
         }
     }
@@ -166,8 +171,8 @@ impl StateMachine for ShardKv {
         self.owned.values_mut().for_each(|shard| shard.tune(tuning));
     }
 
-    fn apply(&mut self, _: Index, command: &GroupCommand) -> GroupReply {
-        self.apply_own(command)
+    fn apply(&mut self, index: Index, command: &GroupCommand) -> GroupReply {
+        self.apply_own(index, command)
     }
 
     fn sessions(&mut self) -> Option<&mut dyn OwnSessions<ShardKv>> {
@@ -187,6 +192,10 @@ impl StateMachine for ShardKv {
                 self.read(*shard, &kv::KvQuery::Scan { prefix: prefix.clone(), limit: *limit })
             }
             GroupQuery::Status => GroupAnswer::Status(self.status()),
+            &GroupQuery::IS_UPGRADED if self.is_upgraded => GroupAnswer::Upgraded,
+            &GroupQuery::IS_UPGRADED if self.current.num == ConfigNum(0) => {
+                GroupAnswer::NotReady { config: self.current.num }
+            }
             GroupQuery::Pull { shard, config, offset, max_bytes } => {
                 self.pull((*shard, *config), *offset, *max_bytes)
             }
@@ -196,18 +205,38 @@ impl StateMachine for ShardKv {
                 self.read(*shard, &kv::KvQuery::ScanAfter { prefix, after, limit: *limit })
             }
             GroupQuery::Batch(batch) => self.read_batch(batch),
+            GroupQuery::Parts(parts) => self.read_parts(parts),
             GroupQuery::Changes { shard, prefix, after } => {
                 self.read(*shard, &kv::KvQuery::Changes { prefix: prefix.clone(), after: *after })
             }
         }
     }
 
+    fn meets_lock(&self, command: &GroupCommand) -> bool {
+        !self.locking.is_empty() && self.is_command_blocked(command)
+    }
+
+    fn query_meets_lock(
+        &self,
+        query: &GroupQuery,
+        began: Index,
+    ) -> Option<LockedQuery<GroupAnswer>> {
+        if self.locking.is_empty() { None } else { self.blocked_query(query, began) }
+    }
+
+    fn open_transaction_count(&self) -> usize {
+        self.open_transactions().count()
+    }
+
     fn is_query_refusal(answer: &GroupAnswer) -> bool {
         matches!(answer, GroupAnswer::NotReady { .. } | GroupAnswer::WrongGroup { .. })
     }
 
-    /// A frozen shard never changes.
+    /// A frozen shard never changes, and an upgrade is never undone.
     fn is_immutable(&self, query: &GroupQuery) -> bool {
+        if *query == GroupQuery::IS_UPGRADED {
+            return self.is_upgraded;
+        }
         let GroupQuery::Pull { shard, config, .. } = query else { return false };
         self.frozen.rows().contains_key(&(*shard, *config))
     }
@@ -238,7 +267,7 @@ impl StateMachine for ShardKv {
             self.awaiting_delete.digest(),
             self.current_digest,
         ];
-        tables.into_iter().fold(self.owned.digest(), digest::mix) ^ u64::from(self.has_stamps)
+        tables.into_iter().fold(self.owned.digest(), digest::mix) ^ u64::from(self.is_upgraded)
     }
 
     fn cancellation(command: &GroupCommand) -> Option<GroupCommand> {
@@ -251,6 +280,9 @@ impl StateMachine for ShardKv {
     }
 
     fn admit(command: &GroupCommand) -> Result<CommandInfo, TooLarge> {
+        if let GroupCommand::Txn(command) = command {
+            return command.admit();
+        }
         // `execute` refuses a tick, with a reply.
         let is_internal = command.write_stamp().is_some();
         if let Some((command, token)) = command.of_client() {

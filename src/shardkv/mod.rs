@@ -11,10 +11,11 @@
 //! 1. `operation.rs` defines a group's commands, its queries and their results.
 //! 2. `shard.rs` defines a [`Shard`], which is a [`crate::kvraft`] map with its own sessions.
 //! 3. `machine.rs` defines a group's state, [`ShardKv`], and `commands.rs` dispatches log entries.
-//! 4. `serving.rs` executes the clients' requests.
+//! 4. `serving.rs` executes the clients' requests, and `spanning.rs` those for several shards.
 //! 5. `handoff.rs` applies each step of a shard's move to the replicated state.
 //! 6. `migration.rs` is the leader's background work, which proposes those steps.
 //! 7. `clerk.rs` is the client, and `settings.rs` and `server_config.rs` set up a server.
+//! 8. `transaction/` runs transactions across groups, with two-phase commit.
 //!
 //! You can skip the subfolders on a first reading. `store/` holds storage details and features
 //! beyond the course, `lab/` connects the store to the simulator, and `tests/` contains the unit
@@ -48,18 +49,23 @@ mod server_config;
 mod serving;
 pub(crate) mod settings;
 pub(crate) mod shard;
+mod spanning;
 pub(crate) mod store;
 #[cfg(test)]
 mod tests;
+pub(crate) mod transaction;
 
 pub use crate::bugs::Bug;
 pub use crate::rsm::{Consistency, Failure, Observation, Observer, Reads, RetryPolicy, Server};
-pub use clerk::{Clerk, LogPosition, ReplicaRead, ScanCursor, Scanned};
+pub use clerk::{Clerk, ReplicaRead, ScanCursor, Scanned};
 pub use machine::ShardKv;
 pub use migration::Timing;
-pub use operation::{GroupAnswer, GroupCommand, GroupQuery, GroupReply, GroupStatus};
+pub use operation::{
+    GroupAnswer, GroupCommand, GroupQuery, GroupReply, GroupStatus, LogPosition, PartRead,
+};
 pub use server_config::{GroupConfig, KINDS, MIGRATION_KINDS, digest_of_snapshot};
 pub use settings::{GroupSettings, MAX_PIECE};
 pub use shard::{Executed, Shard, ShardSource};
 pub use store::forgotten::TOKEN_LIFETIME;
 pub use store::receipts::{MAX_RECEIPTS, MAX_TOKEN, Receipts};
+pub use transaction::message::{Part, PartReply, TxnCommand, TxnId, TxnPlan, TxnStep, Verdict};

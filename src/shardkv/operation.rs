@@ -2,11 +2,20 @@
 //! leader send them.
 
 use super::shard::Executed;
+use super::transaction::message::{PartReply, TxnCommand};
 use crate::kvraft::operation as kv;
-use crate::shardmaster::types::{ConfigNum, ShardConfig, ShardId};
+use crate::shardmaster::types::{ConfigNum, GroupId, ShardConfig, ShardId};
 use bytes::Bytes;
-use kvapi::{ClockTick, Txn};
+use kvapi::{ClockTick, Txn, TxnReply};
+use labrpc::Index;
 use serde::{Deserialize, Serialize};
+
+/// An entry of a group's log.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+pub struct LogPosition {
+    pub group: GroupId,
+    pub index: Index,
+}
 
 /// A command that changes the state of a group. Only the commands of clients belong to a session.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -48,9 +57,10 @@ pub enum GroupCommand {
     },
     /// Advances the clocks of shards. Ignores the shards that the group does not serve.
     Ticks(Vec<(ShardId, ClockTick)>),
-    /// From this entry on, the shards have stamps, and remember the tokens of evicted receipts.
-    /// Servers of the previous release do neither, so all servers must start at the same entry.
-    EnableStamps,
+    /// From this entry on, the shards have stamps, remember the tokens of evicted receipts, and
+    /// take transactions across shards. Servers of the previous release do none of this, so all
+    /// servers must start at the same entry.
+    Upgrade,
     /// Like [`GroupCommand::Ticks`], and records when the ticks happened.
     StampedTicks {
         /// The latest time that it can be, in microseconds since 1970.
@@ -64,6 +74,8 @@ pub enum GroupCommand {
         token: Option<Bytes>,
         command: kv::KvCommand,
     },
+    /// A step of two-phase commit.
+    Txn(TxnCommand),
 }
 
 impl GroupCommand {
@@ -74,6 +86,20 @@ impl GroupCommand {
             GroupCommand::ClientOnce { token, command } => Some((command, Some(token))),
             GroupCommand::StampedWrite { token, command, .. } => Some((command, token.as_ref())),
             _ => None,
+        }
+    }
+
+    /// The command as a leader logs it if it sets a TTL.
+    pub(super) fn with_stamp(self, stamp: u64) -> GroupCommand {
+        match self {
+            GroupCommand::Client(command) => {
+                GroupCommand::StampedWrite { stamp, token: None, command }
+            }
+            GroupCommand::ClientOnce { token, command } => {
+                GroupCommand::StampedWrite { stamp, token: Some(token), command }
+            }
+            GroupCommand::Txn(step) => GroupCommand::Txn(TxnCommand { stamp: Some(stamp), ..step }),
+            other => other,
         }
     }
 
@@ -106,8 +132,12 @@ pub enum GroupReply {
     },
     /// For the other commands: whether the command changed the state.
     Changed(bool),
-    /// Not executed: the keys of the command belong to several shards.
+    /// Not executed: the keys of the command belong to several shards, and the group is not
+    /// upgraded.
     CrossShard,
+    /// For [`GroupCommand::Txn`]: the replies of the shards that the group serves. After a vote
+    /// against a `Prepare`, the others do not reply.
+    Parts(Vec<(ShardId, PartReply)>),
 }
 
 /// A query on the state of a group.
@@ -142,7 +172,7 @@ pub enum GroupQuery {
         /// Maximum number of entries; [`kv::MAX_SCAN`] applies as well.
         limit: u64,
     },
-    /// Runs transactions that only read, on the keys of one shard.
+    /// Runs transactions that only read, as long as the group serves their keys and none is locked.
     Batch(Vec<Txn>),
     /// Returns the changes in one shard to keys with a prefix, after the revision `after`.
     Changes {
@@ -150,6 +180,27 @@ pub enum GroupQuery {
         prefix: Bytes,
         after: u64,
     },
+    /// Reads the parts of a transaction across groups. The group must serve the first shard.
+    Parts(Vec<(ShardId, Txn)>),
+}
+
+impl GroupQuery {
+    /// Asks whether the group has applied [`GroupCommand::Upgrade`]. It is the request for a copy
+    /// that cannot exist, so that servers of the previous release answer it too.
+    pub(crate) const IS_UPGRADED: GroupQuery = GroupQuery::Pull {
+        shard: ShardId(u32::MAX),
+        config: ConfigNum(0),
+        offset: 0,
+        max_bytes: 0,
+    };
+}
+
+/// What a shard answers to [`GroupQuery::Parts`].
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct PartRead {
+    pub reply: TxnReply,
+    /// For each of [`Txn::keys`], a revision since which the key has not changed.
+    pub revisions: Vec<u64>,
 }
 
 /// The configuration of a group and the state of its shards.
@@ -206,6 +257,14 @@ pub enum GroupAnswer {
     /// The group has no such frozen copy. Usually the copy was deleted, because the new owner has
     /// committed the shard.
     Gone,
-    /// The keys of the query belong to several shards.
+    /// The keys of the query belong to several shards, and the group is not upgraded.
     CrossShard,
+    /// For a query about the upgrade of the group.
+    Upgraded,
+    /// The first transaction has keys in a shard that the group does not serve.
+    NotServed,
+    /// The first transaction has a key that another one has locked.
+    Locked,
+    /// For [`GroupQuery::Parts`]: the shards that the group serves.
+    Parts(Vec<(ShardId, PartRead)>),
 }

@@ -6,6 +6,7 @@ use super::migration::clocks::ShardClocks;
 use super::migration::reconciler::GroupReconciler;
 use super::migration::{Migration, Timing};
 use super::settings::GroupSettings;
+use super::transaction::recovery::Recovery;
 use crate::raft::{self, DriverOptions};
 use crate::rsm::{self, Kinds, Malformed, Replica, ServerConfig, ServerParts};
 use crate::shardmaster::types::GroupId;
@@ -62,9 +63,10 @@ impl ServerConfig for GroupConfig {
         );
         assert!(settings.shards > 0, "a group needs at least one shard");
         assert!(settings.group != GroupId(0), "0 is not a valid group number; numbers start at 1");
+        let recovery = Recovery::new(env.clone(), masters.clone(), timing.retry_policy);
         let migration = Migration::new(env.clone(), settings, timing, masters);
         let clocks = ShardClocks::new(env.clone(), service, raft.noop_on_election);
-        let reconciler = GroupReconciler { migration, clocks };
+        let reconciler = GroupReconciler { migration, clocks, recovery };
         ServerParts { raft, options, service, settings, reconciler: Some(Box::new(reconciler)) }
     }
 }

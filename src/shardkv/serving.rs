@@ -8,7 +8,6 @@ use super::machine::ShardKv;
 use super::operation::{GroupAnswer, GroupReply};
 use super::shard::Shard;
 use crate::kvraft::operation as kv;
-use crate::kvraft::store::limits::first_key;
 use crate::rsm::config::ServiceConfig;
 use crate::rsm::machine::StateMachine;
 use crate::rsm::sessions::{ApplyOutcome, SessionId};
@@ -24,7 +23,35 @@ impl ShardKv {
         content.kv.configure(ServiceConfig { change_log_bytes, ..ServiceConfig::default() });
         content.tune(&self.tuning);
         self.owned.insert(shard, content);
-        self.track_expiry(shard);
+        self.track(shard);
+    }
+
+    /// Updates the derived fields after a shard has changed, arrived or left.
+    pub(super) fn track(&mut self, shard: ShardId) {
+        let owned = self.owned.rows().get(&shard);
+        match owned.and_then(Shard::clock_status) {
+            Some(status) => self.expiring.insert(shard, status),
+            None => self.expiring.remove(&shard),
+        };
+        match owned.is_some_and(|owned| !owned.locks.records().is_empty()) {
+            true => self.locking.insert(shard),
+            false => self.locking.remove(&shard),
+        };
+    }
+
+    /// Modifies a shard that the group serves.
+    pub(super) fn change_shard<T>(
+        &mut self,
+        shard: ShardId,
+        change: impl FnOnce(&mut Shard) -> T,
+    ) -> T {
+        let result = self.owned.change(&shard, |owned| {
+            let result = change(owned);
+            self.events.extend(owned.take_events(shard));
+            result
+        });
+        self.track(shard);
+        result.expect("the group serves the shard")
     }
 
     /// Returns the reason why the group does not serve a shard, or `None` if it does.
@@ -52,36 +79,41 @@ impl ShardKv {
         stamp: Option<u64>,
     ) -> ApplyOutcome<GroupReply> {
         let shard = self.shard_of(command.key());
-        match command {
-            kv::KvCommand::Batch(batch) if !self.is_within(shard, batch) => {
-                return ApplyOutcome::Refused(GroupReply::CrossShard);
-            }
+        let batch = match command {
+            kv::KvCommand::Batch(batch) => &batch[..],
             // Only the leader may advance the clock.
             kv::KvCommand::Tick(_) => return ApplyOutcome::Refused(GroupReply::Changed(false)),
-            _ => {}
+            _ => &[],
+        };
+        let spans_shards = !self.is_within(shard, batch);
+        if spans_shards && (!self.is_upgraded || token.is_some()) {
+            return ApplyOutcome::Refused(GroupReply::CrossShard);
         }
         bug!(self, WriteRevivesDeletedShard => self.revive(shard));
         if let Some(refusal) = self.refusal(shard) {
             bug!(self, ServeAfterHandoff => return self.execute_anyway(index, by, command, token));
             return ApplyOutcome::Refused(refusal);
         }
-        let at = (self.config.group, index);
-        if token.is_some() && self.shard(shard).is_some_and(|it| it.forgotten.is_full()) {
+        let is_locked = self.locking.contains(&shard) && self.is_write_blocked(command);
+        if !batch.is_empty() && token.is_none() && (spans_shards || is_locked) {
+            return self.execute_prefix(index, by, batch, stamp).map(GroupReply::Done);
+        }
+        if is_locked
+            || token.is_some() && self.shard(shard).is_some_and(|it| it.forgotten.is_full())
+        {
             return ApplyOutcome::Refused(GroupReply::NotReady { config: self.current.num });
         }
-        let keeps_fingerprints = self.has_stamps && !bug!(self, ForgottenTokenRunsAgain);
+        let at = (self.config.group, index);
+        let keeps_fingerprints = self.is_upgraded && !bug!(self, ForgottenTokenRunsAgain);
         let limits = (self.config.sessions, keeps_fingerprints);
-        let events = &mut self.events;
-        let outcome = self.owned.change(&shard, |owned| {
+        let outcome = self.change_shard(shard, |owned| {
             let outcome = owned.apply_once(at, by, limits, command, token);
-            if matches!(outcome, ApplyOutcome::Executed(..)) && command.sets_ttl() {
-                owned.stamp_write(stamp);
+            if matches!(outcome, ApplyOutcome::Executed(..)) {
+                owned.note_write(batch.iter().any(Txn::may_start_ttl), stamp);
             }
-            events.extend(owned.take_events(shard));
             outcome
         });
-        self.track_expiry(shard);
-        outcome.expect("`refusal` checked that the shard is owned").map(GroupReply::Done)
+        outcome.map(GroupReply::Done)
     }
 
     pub(super) fn read(&self, shard: ShardId, query: &kv::KvQuery) -> GroupAnswer {
@@ -93,25 +125,14 @@ impl ShardKv {
         answer
     }
 
-    fn refused_read(&self, refusal: Option<GroupReply>) -> GroupAnswer {
+    pub(super) fn refused_read(&self, refusal: Option<GroupReply>) -> GroupAnswer {
         match refusal {
             Some(GroupReply::NotReady { config }) => GroupAnswer::NotReady { config },
             _ => GroupAnswer::WrongGroup { config: self.current.num, shards: self.shard_count() },
         }
     }
 
-    pub(super) fn read_batch(&self, batch: &[Txn]) -> GroupAnswer {
-        let shard = self.shard_of(first_key(batch));
-        match (self.refusal(shard), self.owned.rows().get(&shard)) {
-            _ if !self.is_within(shard, batch) => GroupAnswer::CrossShard,
-            (None, Some(owned)) => {
-                GroupAnswer::Found(kv::KvAnswer::Batch(owned.kv.read_batch(batch)))
-            }
-            (refusal, _) => self.refused_read(refusal),
-        }
-    }
-
-    fn is_within(&self, shard: ShardId, batch: &[Txn]) -> bool {
+    pub(super) fn is_within(&self, shard: ShardId, batch: &[Txn]) -> bool {
         batch.iter().flat_map(Txn::keys).all(|key| self.shard_of(key) == shard)
     }
 }

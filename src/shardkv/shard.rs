@@ -15,6 +15,8 @@
 use super::store::digest_table::Digested;
 use super::store::forgotten::Forgotten;
 use super::store::receipts::{Receipts, fingerprint};
+use super::transaction::locks::Locks;
+use crate::bugs::bug;
 use crate::engine::stream::Encoder;
 use crate::engine::types::TableId;
 use crate::kvraft::machine::Kv;
@@ -27,7 +29,7 @@ use crate::rsm::sessions::{ApplyOutcome, DedupResult, SessionId, Sessions};
 use crate::rsm::snapshot_codec as codec;
 use crate::shardmaster::types::{ConfigNum, GroupId, ShardId};
 use bytes::Bytes;
-use kvapi::ClockTick;
+use kvapi::{ClockTick, TICK_INTERVAL};
 use labrpc::{Event, Index, NodeId, Tuning};
 use serde::{Deserialize, Serialize};
 use std::hash::Hash;
@@ -46,6 +48,7 @@ pub struct Shard {
     pub sessions: Sessions<Executed>,
     pub receipts: Receipts,
     pub(super) forgotten: Forgotten,
+    pub(super) locks: Locks,
     /// The stamp of the last tick, while some key has a TTL: see `migration/clocks.rs`.
     stamp: Option<u64>,
     /// The stamp of the last write that has set a TTL, until the next tick.
@@ -65,6 +68,7 @@ impl Shard {
             sessions,
             receipts: Receipts::default(),
             forgotten: Forgotten::default(),
+            locks: Locks::default(),
             stamp: None,
             write_stamp: None,
             since,
@@ -98,12 +102,8 @@ impl Shard {
         command: &KvCommand,
         token: Option<&Bytes>,
     ) -> ApplyOutcome<Executed> {
-        match self.sessions.check(index, id, seq) {
-            DedupResult::Unregistered => self.sessions.insert(id, max_sessions),
-            DedupResult::Fresh => {}
-            DedupResult::Duplicate(at, executed) => return ApplyOutcome::Repeated(at, executed),
-            DedupResult::Stale => return ApplyOutcome::Stale,
-            DedupResult::Expired => return ApplyOutcome::Expired,
+        if let Err(outcome) = self.begin_once(index, (id, seq), max_sessions) {
+            return outcome;
         }
         if let Some((at, executed)) = token.and_then(|token| self.receipts.find(token, command)) {
             self.sessions.record(at, id, seq, executed.clone());
@@ -113,10 +113,6 @@ impl Shard {
             return ApplyOutcome::Expired;
         }
         let executed = Executed { group, reply: self.kv.apply(index, command) };
-        if self.kv.clock_status().is_none() {
-            self.stamp = None;
-            self.write_stamp = None;
-        }
         if let Some(token) = token {
             let evicted = self.receipts.record(token, command, index, &executed);
             evicted
@@ -128,14 +124,38 @@ impl Shard {
         ApplyOutcome::Executed(index, executed)
     }
 
-    /// Records when the last command has set a TTL, if that is known.
-    pub(super) fn stamp_write(&mut self, stamp: Option<u64>) {
-        self.write_stamp = stamp.filter(|_| self.kv.clock_status().is_some());
+    /// Fails with the outcome of a command unless its sequence number is new. Adds a new session.
+    pub(super) fn begin_once(
+        &mut self,
+        index: Index,
+        (id, seq): (SessionId, u64),
+        max_sessions: u64,
+    ) -> Result<(), ApplyOutcome<Executed>> {
+        match self.sessions.check(index, id, seq) {
+            DedupResult::Unregistered => self.sessions.insert(id, max_sessions),
+            DedupResult::Fresh => {}
+            DedupResult::Duplicate(at, reply) => return Err(ApplyOutcome::Repeated(at, reply)),
+            DedupResult::Stale => return Err(ApplyOutcome::Stale),
+            DedupResult::Expired => return Err(ApplyOutcome::Expired),
+        }
+        Ok(())
+    }
+
+    /// Updates the stamps after a write. `stamp` is its time, if that is known.
+    pub(super) fn note_write(&mut self, may_start_ttl: bool, stamp: Option<u64>) {
+        if self.kv.clock_status().is_none() {
+            self.stamp = None;
+            self.write_stamp = None;
+        } else if may_start_ttl {
+            self.write_stamp = stamp;
+        }
     }
 
     /// Advances the clock, if the tick continues it.
     pub(super) fn tick(&mut self, tick: ClockTick, stamp: Option<u64>) {
-        if self.kv.tick(tick) {
+        let spares_none = bug!(in self.receipts.tuning, LockedKeyExpires);
+        let is_locked = |key: &[u8]| self.locks.holds(key) && !spares_none;
+        if self.kv.tick(tick, is_locked) {
             self.forgotten.tick(tick.to);
             self.write_stamp = None;
             self.stamp = stamp.filter(|_| self.kv.clock_status().is_some());
@@ -145,7 +165,12 @@ impl Shard {
     /// `None` if the shard needs no ticks.
     pub(super) fn clock_status(&self) -> Option<ClockStatus> {
         let stamp = self.stamp.or(self.write_stamp);
-        let of_keys = self.kv.clock_status().map(|it| ClockStatus { stamp, ..it });
+        let of_keys = self.kv.clock_status().map(|it| {
+            // A locked key may be overdue. It must not cause a stream of ticks.
+            let is_spared = it.due == it.clock + 1 && !self.locks.records().is_empty();
+            let due = if is_spared { it.clock + TICK_INTERVAL.as_micros() as u64 } else { it.due };
+            ClockStatus { stamp, due, ..it }
+        });
         of_keys.or_else(|| self.forgotten.clock_status(self.kv.clock()))
     }
 
@@ -159,9 +184,10 @@ impl Shard {
         self.write_stamp
     }
 
-    /// Whether only a group with stamps can have this shard.
-    pub(super) fn needs_stamps(&self) -> bool {
-        self.stamp.is_some() || self.write_stamp.is_some() || !self.forgotten.is_empty()
+    /// Whether only an upgraded group can have this shard.
+    pub(super) fn needs_upgrade(&self) -> bool {
+        let has_stamps = self.stamp.is_some() || self.write_stamp.is_some();
+        has_stamps || !self.forgotten.is_empty() || !self.locks.records().is_empty()
     }
 
     /// The outcome of a command if it is already decided; `None` if [`Shard::apply_once`] would
@@ -187,6 +213,7 @@ impl Shard {
         let optional = [
             self.receipts.digest(),
             self.forgotten.digest(),
+            self.locks.digest(),
             self.stamp.unwrap_or(0),
             self.write_stamp.unwrap_or(0),
         ];
@@ -221,9 +248,10 @@ impl Shard {
             self.receipts.save(bytes);
         });
         self.kv.save(bytes);
-        if self.needs_stamps() {
+        if self.needs_upgrade() {
             codec::put(bytes, &(self.stamp, self.write_stamp));
             self.forgotten.save(bytes);
+            self.locks.save(bytes);
         }
     }
 
@@ -240,8 +268,8 @@ impl Shard {
             [] => Default::default(),
             _ => (codec::take(&mut bytes)?, Forgotten::load(&mut bytes)?),
         };
-        let shard = Shard { kv, sessions, receipts, forgotten, stamp, write_stamp, since };
-        if bytes.is_empty() { Ok(shard) } else { Err(Malformed) }
+        let locks = Locks::load(bytes)?;
+        Ok(Shard { kv, sessions, receipts, forgotten, locks, stamp, write_stamp, since })
     }
 
     /// Appends the shard to the head of its group's snapshot.

@@ -137,6 +137,7 @@ pub fn reply(reply: kvraft::KvReply) -> Result<Reply, OperationError> {
             replies.pop().map(Reply::Txn).ok_or(OperationError::Unknown)
         }
         kvraft::KvReply::Ticked => unreachable!("clients send no ticks"),
+        kvraft::KvReply::NotServed => unreachable!("the clerk tries other groups"),
         kvraft::KvReply::TooLarge(_) | kvraft::KvReply::TokenReused => {
             Err(OperationError::NotExecuted)
         }

@@ -12,7 +12,7 @@ const MAX_WHOLE: i64 = 4_932;
 /// The most zeros between the point and the first other digit.
 const MAX_ZEROS: i64 = 4_950;
 /// The size of the longest number, in bytes.
-const MAX_TEXT: usize = 5_119;
+pub const MAX_DECIMAL: usize = 5_119;
 
 /// Adds numbers such as `-1.5`, `.5` and `3e2`, each rounded to 17 places. The result has no
 /// exponent and no needless zeros.
@@ -55,7 +55,7 @@ pub fn decimal_sum(one: &[u8], other: &[u8]) -> Result<String, OpStatus> {
 /// The digits from the last place up, each with the sign of the number. After rounding, the first
 /// can be 10.
 fn parse(text: &[u8]) -> Result<Vec<i8>, OpStatus> {
-    let text = str::from_utf8(text).ok().filter(|text| text.len() <= MAX_TEXT);
+    let text = str::from_utf8(text).ok().filter(|text| text.len() <= MAX_DECIMAL);
     let text = text.ok_or(OpStatus::NotANumber)?;
     let sign = if text.starts_with('-') { -1 } else { 1 };
     let text = text.strip_prefix(['-', '+']).unwrap_or(text);

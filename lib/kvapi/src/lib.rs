@@ -22,7 +22,7 @@ pub const NO_ROOM: &str =
     "a node has too little disk space for this write: delete keys, or free up space on its disk";
 
 pub use changes::{ChangeKind, ChangePage, KeyChange};
-pub use decimal::decimal_sum;
+pub use decimal::{MAX_DECIMAL, decimal_sum};
 pub use expiry::{ClockTick, MAX_TICK, MAX_TTL_MILLIS, MIN_TICK, TICK_INTERVAL, Ttl};
 pub use op_kind::{OpKind, Requirement};
 pub use slots::{SLOTS, hash_tag, shard_of_slot, slot_of, slots_of_shard};

@@ -47,8 +47,9 @@ pub enum OpKind {
     /// Replaces the value with its [sum](crate::decimal_sum) with this number. An absent key counts
     /// as 0. The key keeps its flags and its time to live.
     AddDecimal(Bytes),
-    /// Writes the value and the flags that the key of the previous operation has now. Both keys
-    /// then expire at the same tick. `ConditionFailed` if there is no such key.
+    /// Writes the value and the flags that the key of the previous operation has now. In one store,
+    /// both keys then expire at the same tick. In another, the copy gets the rest of the TTL as a
+    /// new one. `ConditionFailed` if there is no such key.
     CopyPrevious,
     /// Deletes all keys of the store in their order, each as one change. If there are more than
     /// `listed`, the store keeps neither these changes nor the earlier ones, and so need not read
@@ -91,6 +92,12 @@ impl OpKind {
             Incr(_) | IncrUnsigned(_) | DecrUnsigned(_) => false,
             Require { .. } | SetRange { .. } | AddDecimal(_) | CopyPrevious | Clear { .. } => true,
         }
+    }
+
+    /// Whether the operation can give its key a TTL that waits for a tick.
+    pub fn may_start_ttl(&self) -> bool {
+        use {OpKind::*, Ttl::Millis};
+        matches!(self, Set { ttl: Millis(_), .. } | Touch(Millis(_)) | CopyPrevious)
     }
 
     /// Sets a value without flags or a time to live.

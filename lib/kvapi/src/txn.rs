@@ -1,6 +1,5 @@
-//! Transactions: operations on the keys of one store that take effect together.
+//! Transactions: operations on any keys that take effect together.
 
-use crate::expiry::Ttl;
 use crate::op_kind::{OpKind, Requirement};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -31,12 +30,9 @@ impl Txn {
         self.ops.iter().all(|op| op.kind == OpKind::Read)
     }
 
-    /// True if an operation can give a key a new time to live.
-    pub fn sets_ttl(&self) -> bool {
-        let sets_ttl = |kind: &OpKind| {
-            matches!(kind, OpKind::Set { ttl: Ttl::Millis(_), .. } | OpKind::Touch(Ttl::Millis(_)))
-        };
-        self.ops.iter().any(|op| sets_ttl(&op.kind))
+    /// True if an operation can give a key a TTL that waits for a tick.
+    pub fn may_start_ttl(&self) -> bool {
+        self.ops.iter().any(|op| op.kind.may_start_ttl())
     }
 
     /// The number that counts against [`MAX_BATCH_OPS`].

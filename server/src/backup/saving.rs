@@ -94,6 +94,9 @@ impl From<SaveError<BackupError>> for BackupError {
             SaveError::Cluster(error) => BackupError::Client(error.into()),
             SaveError::Unavailable(group) => BackupError::Unavailable(group, Unavailable),
             SaveError::Unreadable(group) => BackupError::Unreadable(group),
+            SaveError::NotUpgraded(_) | SaveError::Unsettled => {
+                BackupError::Client(ClientError::NotReady(error.to_string()))
+            }
             SaveError::NotServed(shard) => BackupError::NotServed(shard),
         }
     }

@@ -9,7 +9,7 @@ use shardlab::kvraft::Expect;
 use shardlab::kvraft::KvCommand;
 use shardlab::raft::Payload;
 use shardlab::rsm::LogCommand;
-use shardlab::shardkv::GroupCommand;
+use shardlab::shardkv::{GroupCommand, TxnCommand, TxnStep, Verdict};
 use shardlab::shardmaster::{GroupId, MasterCommand};
 use std::time::Duration;
 
@@ -86,12 +86,30 @@ fn of_group(command: &GroupCommand) -> String {
         | GroupCommand::StampedWrite { token: Some(token), command, .. } => {
             format!("{} with token {}", of_client(command), start(token))
         }
-        GroupCommand::EnableStamps => "enable stamps".into(),
+        GroupCommand::Txn(command) => of_step(command),
+        GroupCommand::Upgrade => "upgrade".into(),
         GroupCommand::Ticks(ticks) | GroupCommand::StampedTicks { ticks, .. } => {
             let ticks = ticks.iter().map(|(shard, tick)| format!("{shard} {}", of_tick(tick)));
             format!("tick {}", ticks.collect::<Vec<_>>().join(", "))
         }
     }
+}
+
+fn of_step(TxnCommand { id, shards, step, .. }: &TxnCommand) -> String {
+    let shards = Vec::from_iter(shards.iter().map(|shard| shard.0.to_string())).join(" ");
+    let verb = match step {
+        TxnStep::Prepare { parts, .. } => {
+            let txns = Vec::from_iter(parts.iter().map(|part| part.txn.clone()));
+            return format!("prepare {id} in shards {shards}: {}", of_batch(&txns));
+        }
+        TxnStep::Decide(Verdict::Commit) => "try to commit",
+        TxnStep::Decide(Verdict::Abort) => "try to abort",
+        TxnStep::Finish(Verdict::Commit) => "commit",
+        TxnStep::Finish(Verdict::Abort) => "abort",
+        TxnStep::Forget => "forget",
+        TxnStep::Fence { .. } => "hold back writes for a backup, as",
+    };
+    format!("{verb} {id} in shards {shards}")
 }
 
 fn of_client(command: &KvCommand) -> String {

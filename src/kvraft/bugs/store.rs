@@ -4,7 +4,7 @@ use crate::kvraft::machine::Kv;
 use crate::kvraft::store::change_log::KindRef;
 use crate::kvraft::store::expiry::Deadline;
 use crate::kvraft::store::slot::Slot;
-use crate::kvraft::store::txn::run_batch;
+use crate::kvraft::store::txn::{Stores, run_batch};
 use bytes::Bytes;
 use kvapi::{Ttl, Txn, TxnReply};
 
@@ -30,7 +30,7 @@ impl Kv {
     /// `ExecHalfApplied`: executes the first operation of a transaction that aborts.
     pub(crate) fn execute_first_op(&mut self, txn: &Txn) {
         if let Some(op) = txn.ops.first() {
-            _ = self.execute(op, &[], txn);
+            _ = self.execute(op, txn);
         }
     }
 

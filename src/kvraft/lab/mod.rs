@@ -250,7 +250,9 @@ pub(crate) fn write_reply(reply: operation::KvReply) -> Result<Reply, Failure> {
         operation::KvReply::TooLarge(error) => return Err(error.into()),
         operation::KvReply::Batch(replies) => txn_reply(replies)?,
         // The laboratory uses each token for one command, and its clients send no ticks.
-        operation::KvReply::TokenReused | operation::KvReply::Ticked => {
+        operation::KvReply::TokenReused
+        | operation::KvReply::Ticked
+        | operation::KvReply::NotServed => {
             return Err(Failure::Unknown);
         }
     })

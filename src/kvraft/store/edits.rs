@@ -44,6 +44,11 @@ impl Kv {
         slot
     }
 
+    /// A revision since which the key has not changed, even if it is absent.
+    pub(crate) fn unchanged_since(&self, key: &[u8]) -> u64 {
+        self.slot(key).map_or(self.last_removal, |slot| slot.revision)
+    }
+
     /// Edits the slot of a key, which is empty if the key is absent. Keeps the totals and the index
     /// of deadlines current. Returns the version of the key.
     pub(crate) fn edit(&mut self, key: &Bytes, edit: impl FnOnce(&mut Slot)) -> u64 {
@@ -124,6 +129,7 @@ impl Kv {
         }
         bug!(self, ExpiredKeyResurrects => self.keep_expired_value(key, kind, slot));
         self.changes.record(key, 0, kind, self.config.change_log_bytes);
+        self.last_removal = self.changes.revision();
         true
     }
 }

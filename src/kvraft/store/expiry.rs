@@ -139,9 +139,23 @@ impl Kv {
         micros.div_ceil(1_000)
     }
 
+    /// Removes a key that only its lock has kept from expiring.
+    pub(crate) fn expire_if_spared(&mut self, key: &Bytes) {
+        let spared = Some(Deadline::At(self.clock + 1));
+        if self.deadlines.first().is_some()
+            && self.slot(key).is_some_and(|it| it.deadline == spared)
+        {
+            self.remove(key, KindRef::Expire);
+        }
+    }
+
     /// Advances the clock and removes the keys that are due. Returns false if the tick does not
-    /// continue the clock.
-    pub(crate) fn tick(&mut self, ClockTick { from, to }: ClockTick) -> bool {
+    /// continue the clock. A locked key must not change, so it is spared until it is unlocked.
+    pub(crate) fn tick(
+        &mut self,
+        ClockTick { from, to }: ClockTick,
+        is_locked: impl Fn(&[u8]) -> bool,
+    ) -> bool {
         if from != self.clock || to <= from {
             return false;
         }
@@ -154,6 +168,9 @@ impl Kv {
                 Deadline::AfterNextTick(micros) => {
                     let deadline = Deadline::At(to.saturating_add(micros));
                     self.edit(&key, |slot| slot.deadline = Some(deadline));
+                }
+                Deadline::At(_) if is_locked(&key) => {
+                    self.edit(&key, |slot| slot.deadline = Some(Deadline::At(to + 1)));
                 }
                 Deadline::At(_) => _ = self.remove(&key, KindRef::Expire),
             }

@@ -19,7 +19,7 @@ impl Kv {
         self.rewrite(key, |old| decimal_sum(old.unwrap_or(b"0"), amount).map(Bytes::from))
     }
 
-    pub(super) fn meets(&self, key: &Bytes, test: &Requirement) -> bool {
+    pub(crate) fn meets(&self, key: &Bytes, test: &Requirement) -> bool {
         let Some(slot) = self.slot(key) else {
             return matches!(test, Requirement::Absent | Requirement::Unequal(_));
         };
@@ -50,7 +50,7 @@ impl Kv {
         OpStatus::Done
     }
 
-    pub(super) fn copy(&mut self, from: &Bytes, to: &Bytes) -> Option<()> {
+    pub(super) fn copy_key(&mut self, from: &Bytes, to: &Bytes) -> Option<()> {
         let source = self.slot(from)?;
         let value = Bytes::copy_from_slice(source.value());
         let flags = source.flags;
@@ -71,6 +71,7 @@ impl Kv {
         }
         bug!(in self.tuning, FlushHiddenFromWatchers => return self.drop_tables());
         self.changes.skip(self.totals.keys);
+        self.last_removal = self.changes.revision();
         self.drop_tables();
     }
 

@@ -27,4 +27,4 @@ mod scan;
 pub(super) mod slot;
 pub(super) mod snapshot;
 pub(crate) mod ticker;
-pub(super) mod txn;
+pub(crate) mod txn;

@@ -10,6 +10,8 @@ use crate::kvraft::machine::Kv;
 use crate::rsm::machine::Malformed;
 use crate::rsm::snapshot_codec as codec;
 use bytes::Bytes;
+use kvapi::{OpKind, OpResult, Ttl};
+use std::collections::BTreeMap;
 use std::ops::Bound;
 
 /// A key with its value, as [`Kv::decode_row`] returns it.
@@ -21,6 +23,14 @@ pub struct StoredKey {
     pub ttl_millis: Option<u64>,
     /// Whether that time counts from the store's last tick. Otherwise it begins with the next one.
     pub is_running: bool,
+}
+
+impl StoredKey {
+    /// The operation that writes a copy of the key in another store.
+    pub(crate) fn into_write(self) -> OpKind {
+        let ttl = self.ttl_millis.map_or(Ttl::Never, Ttl::Millis);
+        OpKind::Set { value: self.value, flags: self.flags, ttl }
+    }
 }
 
 impl Kv {
@@ -60,6 +70,7 @@ impl Kv {
         (self.clock, self.totals, first) = codec::take(bytes)?;
         self.deadlines.restore_first(first);
         self.changes = ChangeLog::load(bytes)?;
+        self.last_removal = self.changes.revision();
         Ok(self)
     }
 
@@ -105,6 +116,26 @@ impl Kv {
             slot.revision = revision;
             slot.value_revision = revision;
         });
+    }
+
+    /// A store with the keys that these reads have found, to try operations on.
+    pub(crate) fn with_copies(reads: &BTreeMap<Bytes, OpResult>) -> Kv {
+        let mut kv = Kv::default();
+        // No write in this store may get a revision that a condition expects.
+        kv.changes.skip(u64::MAX / 2);
+        for (key, OpResult { before, value, .. }) in reads {
+            let Some(info) = before else { continue };
+            let deadline = kv.deadline(key, info.ttl_millis.map_or(Ttl::Never, Ttl::Millis));
+            kv.edit(key, |slot| {
+                slot.replace(value.as_deref().unwrap_or_default());
+                slot.version = info.version;
+                slot.revision = info.revision;
+                slot.value_revision = info.value_revision;
+                slot.flags = info.flags;
+                slot.deadline = deadline;
+            });
+        }
+        kv
     }
 
     /// Decodes a row of a checkpoint. Returns `None` if the row is not one of this store's keys.

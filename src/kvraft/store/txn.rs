@@ -8,9 +8,64 @@ use crate::kvraft::machine::Kv;
 use crate::rsm::bugs::bug;
 use bytes::Bytes;
 use kvapi::{
-    KeyInfo, MAX_BATCH_BYTES, MAX_VALUE, OpKind, OpResult, OpStatus, Precondition, Ttl, Txn, TxnOp,
-    TxnReply,
+    KeyGuard, KeyInfo, MAX_BATCH_BYTES, MAX_VALUE, OpKind, OpResult, OpStatus, Precondition, Ttl,
+    Txn, TxnOp, TxnReply,
 };
+
+/// The stores that have the keys of a transaction: one, or the shards of a group.
+pub(crate) trait Stores {
+    fn store_of(&mut self, key: &[u8]) -> &mut Kv;
+
+    /// Executes [`OpKind::CopyPrevious`]. `None` if the source is absent.
+    fn copy(&mut self, from: &Bytes, to: &Bytes) -> Option<()>;
+
+    fn execute_txn(&mut self, txn: &Txn) -> TxnReply {
+        if let Some(failed) = txn.guards.iter().find(|it| !self.store_of(&it.key).holds(it)) {
+            let store = self.store_of(&failed.key);
+            bug!(store, ExecHalfApplied => store.execute_first_op(txn));
+            return TxnReply::Aborted;
+        }
+        // The first operation that depends on no failed requirement.
+        let mut resume = 0;
+        run_ops(txn, |nth, op| {
+            let store = self.store_of(&op.key);
+            let mut result = store.examine(op);
+            if nth < resume {
+                result.status = OpStatus::ConditionFailed;
+            } else if op.kind == OpKind::CopyPrevious {
+                let copied = txn.ops[..nth].last().and_then(|it| self.copy(&it.key, &op.key));
+                result.status = done_if(copied.is_some());
+            } else if result.status == OpStatus::Done {
+                result.status = store.execute(op, txn);
+                if let OpKind::Require { next, .. } = op.kind
+                    && result.status != OpStatus::Done
+                {
+                    resume = (nth + 1).saturating_add(next as usize);
+                }
+            }
+            result
+        })
+    }
+}
+
+impl Stores for Kv {
+    fn store_of(&mut self, _: &[u8]) -> &mut Kv {
+        self
+    }
+
+    fn copy(&mut self, from: &Bytes, to: &Bytes) -> Option<()> {
+        self.copy_key(from, to)
+    }
+}
+
+/// Like [`Stores::execute_txn`], but every operation counts as a read.
+pub(crate) fn read_txn<'a>(txn: &Txn, store_of: impl Fn(&[u8]) -> &'a Kv) -> TxnReply {
+    if txn.guards.iter().all(|guard| store_of(&guard.key).holds(guard)) {
+        run_ops(txn, |_, op| store_of(&op.key).examine(op))
+    } else {
+        TxnReply::Aborted
+    }
+}
 
 impl Kv {
     /// Executes transactions in order, until their replies are large enough.
@@ -24,47 +79,17 @@ impl Kv {
         run_batch(batch, |txn| self.execute_txn(txn))
     }
 
-    pub(crate) fn execute_txn(&mut self, txn: &Txn) -> TxnReply {
-        if !self.guards_hold(txn) {
-            bug!(self, ExecHalfApplied => self.execute_first_op(txn));
-            return TxnReply::Aborted;
-        }
-        // The first operation that depends on no failed requirement.
-        let mut resume = 0;
-        run_ops(txn, |nth, op| {
-            let mut result = self.examine(op);
-            if nth < resume {
-                result.status = OpStatus::ConditionFailed;
-            } else if result.status == OpStatus::Done {
-                result.status = self.execute(op, &txn.ops[..nth], txn);
-                if let OpKind::Require { next, .. } = op.kind
-                    && result.status != OpStatus::Done
-                {
-                    resume = (nth + 1).saturating_add(next as usize);
-                }
-            }
-            result
-        })
-    }
-
     /// Like [`Kv::execute_batch`], but every operation counts as a read. Runs no transaction of a
     /// batch that exceeds a limit, because the reply might not fit into a message.
     pub(crate) fn read_batch(&self, batch: &[Txn]) -> Vec<TxnReply> {
         if check_batch(batch).is_err() {
             return Vec::new();
         }
-        run_batch(batch, |txn| {
-            if self.guards_hold(txn) {
-                run_ops(txn, |_, op| self.examine(op))
-            } else {
-                TxnReply::Aborted
-            }
-        })
+        run_batch(batch, |txn| read_txn(txn, |_| self))
     }
 
-    fn guards_hold(&self, txn: &Txn) -> bool {
-        let revision = |key| self.slot(key).map_or(0, |slot| slot.revision);
-        txn.guards.iter().all(|guard| revision(&guard.key) == guard.revision)
+    pub(crate) fn holds(&self, guard: &KeyGuard) -> bool {
+        self.slot(&guard.key).map_or(0, |slot| slot.revision) == guard.revision
     }
 
     /// Reads the key of an operation and tests its condition.
@@ -81,7 +106,7 @@ impl Kv {
             }
         };
         OpResult {
-            status: if holds { OpStatus::Done } else { OpStatus::ConditionFailed },
+            status: done_if(holds),
             before: slot.map(|slot| KeyInfo {
                 len: slot.value().len() as u64,
                 flags: slot.flags,
@@ -94,10 +119,9 @@ impl Kv {
         }
     }
 
-    /// Executes an operation whose condition holds. It follows the `earlier` operations of `txn`.
-    pub(crate) fn execute(&mut self, op: &TxnOp, earlier: &[TxnOp], txn: &Txn) -> OpStatus {
+    /// Executes an operation whose condition holds.
+    pub(crate) fn execute(&mut self, op: &TxnOp, txn: &Txn) -> OpStatus {
         let key = &op.key;
-        let done_if = |holds| if holds { OpStatus::Done } else { OpStatus::ConditionFailed };
         match op.kind {
             OpKind::Read => {}
             OpKind::Delete
@@ -125,11 +149,9 @@ impl Kv {
             OpKind::Require { ref test, .. } => return done_if(self.meets(key, test)),
             OpKind::SetRange { offset, ref bytes } => return self.set_range(key, offset, bytes),
             OpKind::AddDecimal(ref amount) => return self.add_decimal(key, amount),
-            OpKind::CopyPrevious => {
-                return done_if(earlier.last().and_then(|it| self.copy(&it.key, key)).is_some());
-            }
             OpKind::Clear { listed, .. } if txn.as_clear().is_some() => self.clear(listed),
-            OpKind::Clear { .. } => return OpStatus::ConditionFailed,
+            // A copy needs the store of its source.
+            OpKind::Clear { .. } | OpKind::CopyPrevious => return OpStatus::ConditionFailed,
         }
         OpStatus::Done
     }
@@ -186,6 +208,23 @@ fn run_ops(txn: &Txn, mut run: impl FnMut(usize, &TxnOp) -> OpResult) -> TxnRepl
         result
     });
     TxnReply::Committed(results.collect())
+}
+
+/// Applies the limit of one reply to the results of reads that several stores have answered.
+/// Returns the size of the remaining values.
+pub(crate) fn limit_reply(results: &mut [OpResult]) -> usize {
+    let mut size = 0;
+    for result in results {
+        if size >= MAX_BATCH_BYTES && result.value.take().is_some() {
+            result.status = OpStatus::ReplyTooLarge;
+        }
+        size += value_size(result);
+    }
+    size
+}
+
+fn done_if(holds: bool) -> OpStatus {
+    if holds { OpStatus::Done } else { OpStatus::ConditionFailed }
 }
 
 fn value_size(result: &OpResult) -> usize {

@@ -51,7 +51,9 @@ impl<M: StateMachine> Driver<M> {
     /// Answers queries whose index is applied, as soon as the state is current.
     pub(super) fn answer_when_current(&mut self, readers: Readers<M>) {
         if !self.is_behind() {
-            return self.answer_queries(readers);
+            return readers
+                .into_iter()
+                .for_each(|(request, query)| self.answer_when_unlocked(request, query));
         }
         for reader in readers {
             if self.can_hold() { self.held.readers.push(reader) } else { self.turn_away(&reader.0) }
@@ -66,7 +68,7 @@ impl<M: StateMachine> Driver<M> {
         let HeldRequests { commands, readers } =
             std::mem::replace(&mut self.held, HeldRequests::new());
         self.answer_when_current(readers);
-        commands.into_iter().for_each(|request| self.handle(request));
+        commands.into_iter().for_each(|request| self.handle(request, true));
         true
     }
 }

@@ -15,6 +15,8 @@ impl<M: StateMachine> Driver<M> {
     pub(super) fn check_gauges(&self) {
         let reads = self.reads.count + self.follower_reads.count;
         gauge::check("waiting reads", reads as u64, self.config.max_waiting_reads as u64);
+        let locked = self.locked.len() as u64;
+        gauge::check("requests for locked keys", locked, self.config.max_waiting_reads as u64);
         let exports = self.checkpoints.exports.len();
         gauge::check("exports", exports as u64, self.max_exports() as u64);
         self.pending_replies.check_gauge();
@@ -34,7 +36,8 @@ impl<M: StateMachine> Driver<M> {
             ("pending replies", self.pending_replies.operation_count()),
             ("proposals", self.proposals.len() + self.waiters.len()),
             ("reads", reads + self.queued_barrier_reads.len()),
-            ("held requests", self.held.len()),
+            ("held requests", self.held.len() + self.locked.len()),
+            ("open transactions", self.replica.machine().open_transaction_count()),
             ("admitted commands", self.admission.unapplied.len()),
             ("background commands", self.reconciling.in_log + self.reconciling.waiting.len()),
             ("reservations of room", self.admission.room.has_claim().into()),

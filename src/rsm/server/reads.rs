@@ -172,11 +172,13 @@ impl<M: StateMachine> Driver<M> {
 
     /// Answers queries from the current state.
     pub(super) fn answer_queries(&mut self, readers: Readers<M>) {
+        readers.iter().for_each(|(request, query)| self.answer_query(request, query));
+    }
+
+    pub(super) fn answer_query(&mut self, request: &labrpc::Request, query: &M::Query) {
         let index = self.replica.applied();
-        for (request, query) in readers {
-            let answer = self.run_query(&query);
-            self.respond(&request, Response::Read { index, answer });
-        }
+        let answer = self.run_query(query);
+        self.respond(request, Response::Read { index, answer });
     }
 
     fn answer_stale_query(&mut self, request: &labrpc::Request, query: &M::Query) {

@@ -72,6 +72,12 @@ impl ShardKv {
 }
 
 impl Shard {
+    /// `LocksNotMigrated`: keeps the keys, but forgets the open transactions.
+    pub(crate) fn without_locks(mut self) -> Shard {
+        self.locks = Default::default();
+        self
+    }
+
     /// `DedupNotMigrated`: keeps the keys, but forgets which commands were executed.
     pub(crate) fn without_sessions(mut self) -> Shard {
         let empty = Shard::empty();

@@ -153,7 +153,10 @@ impl Clerk {
         limit.min(page_limits(&self.env.tuning()).0)
     }
 
-    async fn shard_count(&mut self, deadline: Time) -> Result<usize, Failure> {
+    pub(in crate::shardkv) async fn shard_count(
+        &mut self,
+        deadline: Time,
+    ) -> Result<usize, Failure> {
         loop {
             match &self.config {
                 Some(config) => return Ok(config.shards.len()),

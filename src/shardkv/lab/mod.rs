@@ -2,12 +2,14 @@
 //! other group of the plan is a replica group, and keeps its number.
 
 use super::bugs::Bug;
-use super::clerk::{self, Clerk, ReplicaRead};
+use super::clerk::{Clerk, ReplicaRead};
 use super::migration::Timing;
 use super::operation::{GroupCommand, GroupQuery};
 use super::server_config::{GroupConfig, KINDS, MIGRATION_KINDS, digest_of_snapshot};
 use super::settings::GroupSettings;
-use crate::kvraft::lab::{only, to_calls, to_command, txn_reply, write_reply};
+use super::transaction::Transacted;
+use super::transaction::message::{Part, TxnStep};
+use crate::kvraft::lab::{only, to_calls, to_command, write_reply};
 use crate::kvraft::operation::KvCommand;
 use crate::operations;
 use crate::raft::{BootError, Node};
@@ -15,10 +17,10 @@ use crate::rsm::digest;
 use crate::rsm::lab::{self as adapter, LabService};
 use crate::rsm::{Failure, LogCommand, Malformed, Observer, RetryPolicy};
 use crate::shardmaster::lab::ControllerClerk;
-use crate::shardmaster::{self, GroupId, ShardId};
+use crate::shardmaster::{self, GroupId, ShardId, shard_of};
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use kvapi::{ClockTick, Txn};
+use kvapi::{ClockTick, Txn, TxnReply};
 use labrpc::settings;
 use labrpc::{Env, Kind, NodeId, Time};
 use sim_model::OperatedCluster;
@@ -28,8 +30,9 @@ use sim_model::system::PeerSetup;
 use sim_model::system::controller::{Controller, ControllerSystem};
 use sim_model::system::kv::{
     CallError, ChangesReply, ChangesRequest, ClerkReply, ClerkSetup, KvClerk, KvSystem,
-    LogPosition, LoggedOperation, ReplicaReply,
+    LogPosition, LoggedOperation, LoggedPart, ReplicaReply,
 };
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// This repository's sharded store, for [`adapter::SimAdapter`].
@@ -124,6 +127,23 @@ impl KvSystem for ShardlabShards {
         true
     }
 
+    fn has_transactions_across_shards(&self) -> bool {
+        true
+    }
+
+    fn decode_parts(&self, _: u32, bytes: &[u8]) -> Vec<LoggedPart> {
+        let Ok(LogCommand::Sessionless(GroupCommand::Txn(command))) = labgob::decode(bytes) else {
+            return Vec::new();
+        };
+        let TxnStep::Prepare { plan, parts, .. } = command.step else { return Vec::new() };
+        let logged = |(shard, part): (ShardId, Part)| LoggedPart {
+            shard: shard.0,
+            shards: plan.shards.iter().map(|shard| shard.0).collect(),
+            txn: part.txn,
+        };
+        command.shards.into_iter().zip(parts).map(logged).collect()
+    }
+
     fn operated(&self) -> Option<&dyn OperatedCluster> {
         Some(&operations::lab::LabOperator)
     }
@@ -189,6 +209,7 @@ impl KvSystem for ShardlabShards {
             GroupQuery::ScanAfter { prefix, after, limit, .. } => scan(prefix, Some(after), limit),
             GroupQuery::Batch(batch) => only(batch).map(Call::Txn),
             GroupQuery::Status | GroupQuery::Pull { .. } | GroupQuery::Changes { .. } => None,
+            GroupQuery::Parts(_) => None,
         }
     }
 
@@ -237,9 +258,7 @@ impl KvClerk for LabClerk {
     ) -> BoxFuture<'_, Result<Vec<ClerkReply>, CallError>> {
         Box::pin(async move {
             self.set_deadline(deadline);
-            let (at, replies) = self.clerk.transact(batch).await.map_err(adapter::to_call_error)?;
-            let reply = |reply| ClerkReply { reply, positions: vec![to_position(at)] };
-            Ok(replies.into_iter().map(Reply::Txn).map(reply).collect())
+            self.transact(&batch).await.map_err(adapter::to_call_error)
         })
     }
 
@@ -304,6 +323,25 @@ impl LabClerk {
         Ok(ClerkReply { reply: write_reply(reply)?, positions: vec![to_position(position)] })
     }
 
+    async fn transact(&mut self, batch: &[Txn]) -> Result<Vec<ClerkReply>, Failure> {
+        let transacted = self.clerk.transact_in_detail(batch).await?;
+        let count = self.clerk.config().map_or(1, |config| config.shards.len() as u32);
+        let (Transacted::InGroup { replies, .. } | Transacted::Across { replies, .. }) =
+            &transacted;
+        let positions_of = |txn: &Txn| match &transacted {
+            Transacted::InGroup { position, .. } => vec![to_position(*position)],
+            Transacted::Across { positions, .. } => {
+                let shards = BTreeSet::from_iter(txn.keys().map(|key| shard_of(key, count)));
+                shards.iter().filter_map(|it| positions.get(it).copied().map(to_position)).collect()
+            }
+        };
+        let answer = |(txn, reply): (&Txn, &TxnReply)| ClerkReply {
+            reply: Reply::Txn(reply.clone()),
+            positions: positions_of(txn),
+        };
+        Ok(batch.iter().zip(replies).map(answer).collect())
+    }
+
     async fn execute(&mut self, call: &Call) -> Result<ClerkReply, Failure> {
         match call.clone() {
             Call::Get { key } => {
@@ -323,13 +361,7 @@ impl LabClerk {
                     positions,
                 })
             }
-            Call::Txn(txn) => {
-                let (position, replies) = self.clerk.transact(vec![txn]).await?;
-                Ok(ClerkReply {
-                    reply: txn_reply(replies)?,
-                    positions: vec![to_position(position)],
-                })
-            }
+            Call::Txn(txn) => only(self.transact(&[txn]).await?).ok_or(Failure::Unknown),
             call => {
                 let command = to_command(call).expect("every call that is not a read is a write");
                 let (position, reply) = self.clerk.command(command).await?;
@@ -343,7 +375,7 @@ impl LabClerk {
 }
 
 /// Groups have the same numbers as in the plan.
-fn to_position(position: clerk::LogPosition) -> LogPosition {
+fn to_position(position: super::LogPosition) -> LogPosition {
     LogPosition {
         group: u32::try_from(position.group.0).unwrap_or(u32::MAX),
         index: position.index,

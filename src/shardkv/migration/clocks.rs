@@ -92,16 +92,16 @@ impl ShardClocks {
             self.is_upgrade_proposed = false;
         }
         let mut commands = Vec::new();
-        if machine.has_stamps() {
+        if machine.is_upgraded() {
             self.upgrade = None;
         } else if leader_term.is_some() && self.poll_upgrade(context, machine, in_log) {
-            commands.push(GroupCommand::EnableStamps);
+            commands.push(GroupCommand::Upgrade);
         }
         let clocks = machine.clocks();
         let is_due = self.ticker.poll_due(context, &clocks, leader_term, in_log);
         if !is_due && !self.is_time_wanted {
             self.reading = None;
-        } else if !machine.has_stamps() {
+        } else if !machine.is_upgraded() {
             let ticks = self.ticker.tick(&clocks, None);
             commands.extend((!ticks.is_empty()).then_some(GroupCommand::Ticks(ticks)));
         } else if self.poll_time(context).is_ready() && is_due {
@@ -149,9 +149,17 @@ impl ShardClocks {
         machine: &ShardKv,
         command: &GroupCommand,
     ) -> Poll<Option<GroupCommand>> {
-        let needs_stamp = self.has_noops && machine.has_stamps();
-        let write = command.of_client().filter(|(command, _)| needs_stamp && command.sets_ttl());
-        let Some((command, token)) = write else { return Poll::Ready(None) };
+        let shards: Vec<ShardId> = match (command, command.of_client()) {
+            _ if !(self.has_noops && machine.is_upgraded()) => Vec::new(),
+            (GroupCommand::Txn(step), _) => machine.shards_with_new_ttls(step),
+            (_, Some((it, _))) => {
+                it.keys_with_new_ttls().map(|key| machine.shard_of(key)).collect()
+            }
+            (_, None) => Vec::new(),
+        };
+        if shards.is_empty() {
+            return Poll::Ready(None);
+        }
         bug!(in self.env.tuning(), TtlWriteNotStamped => return Poll::Ready(None));
         let now = OwnTime::now(&self.env);
         // In a slow group, each reading is old by the time that its tick lets writes proceed.
@@ -162,9 +170,8 @@ impl ShardClocks {
             return Poll::Pending;
         }
         let stamp = self.time.map_or(u64::MAX, |time| time.at(now).latest);
-        self.write_stamps.insert(machine.shard_of(command.key()), (stamp, now));
-        let token = token.cloned();
-        Poll::Ready(Some(GroupCommand::StampedWrite { stamp, token, command: command.clone() }))
+        self.write_stamps.extend(shards.into_iter().map(|shard| (shard, (stamp, now))));
+        Poll::Ready(Some(command.clone().with_stamp(stamp)))
     }
 
     /// Completes when `self.time` is new.
@@ -198,11 +205,8 @@ impl ShardClocks {
             let env = self.env.clone();
             let node = node.clone();
             Box::pin(async move {
-                loop {
+                while !are_upgraded(&env, &node).await {
                     env.sleep(UPGRADE_INTERVAL).await;
-                    if are_upgraded(&env, &node).await {
-                        return;
-                    }
                 }
             })
         });

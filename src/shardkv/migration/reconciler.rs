@@ -1,4 +1,5 @@
-//! All background work of a group's leader: it moves shards, and advances their clocks.
+//! All background work of a group's leader: it moves shards, advances their clocks, and finishes
+//! abandoned transactions.
 
 use super::Migration;
 use super::clocks::ShardClocks;
@@ -6,6 +7,8 @@ use crate::raft::Node;
 use crate::rsm::Reconciler;
 use crate::shardkv::machine::ShardKv;
 use crate::shardkv::operation::GroupCommand;
+use crate::shardkv::transaction::recovery::Recovery;
+use crate::shardmaster::ConfigNum;
 use labrpc::Term;
 use std::task::{Context, Poll};
 
@@ -13,6 +16,7 @@ use std::task::{Context, Poll};
 pub(in crate::shardkv) struct GroupReconciler {
     pub migration: Migration,
     pub clocks: ShardClocks,
+    pub recovery: Recovery,
 }
 
 impl Reconciler<ShardKv> for GroupReconciler {
@@ -23,8 +27,11 @@ impl Reconciler<ShardKv> for GroupReconciler {
         leader_term: Option<Term>,
         in_log: usize,
     ) -> Vec<GroupCommand> {
-        // A new group enables stamps before it adopts its first configuration.
+        self.recovery.poll(context, machine, leader_term.is_some());
         let mut commands = self.clocks.poll(context, machine, leader_term, in_log);
+        // A new group upgrades before it adopts its first configuration.
+        let may_migrate = machine.is_upgraded() || machine.current().num > ConfigNum(0);
+        let leader_term = leader_term.filter(|_| may_migrate);
         commands.extend(self.migration.poll(context, machine, leader_term, in_log));
         commands
     }

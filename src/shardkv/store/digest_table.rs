@@ -54,6 +54,21 @@ impl<K: Ord, V: Digested<K>> DigestTable<K, V> {
         Some(result)
     }
 
+    /// Modifies the rows with these keys, which must differ and exist.
+    pub fn change_all<T>(
+        &mut self,
+        keys: &[K],
+        change: impl FnOnce(&mut BTreeMap<K, V>) -> T,
+    ) -> T {
+        let sum = |rows: &BTreeMap<K, V>| {
+            keys.iter().fold(0, |sum: u64, key| sum.wrapping_add(rows[key].digest(key)))
+        };
+        let before = sum(&self.rows);
+        let result = change(&mut self.rows);
+        self.sum = self.sum.wrapping_sub(before).wrapping_add(sum(&self.rows));
+        result
+    }
+
     /// A digest that is equal for equal tables, whatever changes led to them.
     pub fn digest(&self) -> u64 {
         self.sum

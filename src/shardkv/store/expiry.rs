@@ -9,16 +9,8 @@ impl ShardKv {
     pub(crate) fn tick(&mut self, ticks: &[(ShardId, ClockTick)], stamp: Option<u64>) {
         for (shard, tick) in ticks {
             self.owned.change(shard, |owned| owned.tick(*tick, stamp));
-            self.track_expiry(*shard);
+            self.track(*shard);
         }
-    }
-
-    /// Updates `expiring` after a shard has changed, arrived or left.
-    pub(crate) fn track_expiry(&mut self, shard: ShardId) {
-        match self.owned.rows().get(&shard).and_then(|owned| owned.clock_status()) {
-            Some(status) => self.expiring.insert(shard, status),
-            None => self.expiring.remove(&shard),
-        };
     }
 
     /// The shards that need ticks, in order.
@@ -33,8 +25,8 @@ impl ShardKv {
         self.expiring.iter().map(|(shard, status)| (*shard, *status))
     }
 
-    /// See [`GroupCommand::EnableStamps`](crate::shardkv::GroupCommand::EnableStamps).
-    pub(crate) fn has_stamps(&self) -> bool {
-        self.has_stamps
+    /// See [`GroupCommand::Upgrade`](crate::shardkv::GroupCommand::Upgrade).
+    pub(crate) fn is_upgraded(&self) -> bool {
+        self.is_upgraded
     }
 }

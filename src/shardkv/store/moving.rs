@@ -81,16 +81,16 @@ impl Incoming {
     }
 
     /// Adds the next piece of the shard that the group gains in this configuration.
-    /// Without `has_stamps`, the group may have servers that cannot decode stamps. So no server
+    /// Without `is_upgraded`, the group may have servers that cannot decode stamps. So no server
     /// does, and the group fetches the shard again until all are upgraded.
-    pub fn add(&mut self, gained: (ShardId, ConfigNum), piece: &[u8], has_stamps: bool) {
+    pub fn add(&mut self, gained: (ShardId, ConfigNum), piece: &[u8], is_upgraded: bool) {
         self.received += piece.len() as u64;
         let Some(decoder) = &mut self.decoder else { return };
         let decoded = decoder.push(piece, |item| match item {
             Item::Head(head) => {
                 let shard = self.content.insert(Shard::load_head(gained, head)?);
                 shard.kv.forget_rows();
-                if shard.needs_stamps() && !has_stamps { Err(Malformed) } else { Ok(()) }
+                if shard.needs_upgrade() && !is_upgraded { Err(Malformed) } else { Ok(()) }
             }
             Item::Row(_, key, row) => {
                 self.content.as_mut().ok_or(Malformed)?.kv.insert_row(key, row)

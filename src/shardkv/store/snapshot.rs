@@ -35,7 +35,7 @@ impl ShardKv {
             codec::put(bytes, &(key, frozen.to));
             frozen.content.put(bytes);
         }
-        if self.has_stamps {
+        if self.is_upgraded {
             codec::put(bytes, &true);
         }
     }
@@ -67,7 +67,7 @@ impl ShardKv {
             let ((shard, config), to) = codec::take(bytes)?;
             state.frozen.insert((shard, config), Frozen::new(to, Shard::take(shard, bytes)?));
         }
-        state.has_stamps = !bytes.is_empty() && codec::take(bytes)?;
+        state.is_upgraded = !bytes.is_empty() && codec::take(bytes)?;
         if bytes.is_empty() && !state.current.shards.is_empty() {
             Ok(state)
         } else {

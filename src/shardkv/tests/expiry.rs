@@ -68,7 +68,7 @@ fn only_owned_shards_with_a_time_to_live_need_ticks() {
 #[test]
 fn the_stamp_of_a_write_survives_a_snapshot_and_ends_with_the_next_tick() {
     let mut group = owner_of_all_shards();
-    group.apply(&GroupCommand::EnableStamps);
+    group.apply(&GroupCommand::Upgrade);
     let command = KvCommand::Batch(vec![set(1)]);
     let write = GroupCommand::StampedWrite { stamp: 70, token: None, command };
     assert!(ShardKv::admit(&write).unwrap().is_internal, "a client must not choose a stamp");

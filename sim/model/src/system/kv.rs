@@ -68,6 +68,19 @@ pub trait KvSystem: Send + Sync {
         false
     }
 
+    /// Whether the keys of a transaction may be in several shards. Otherwise the service must
+    /// refuse such a transaction.
+    fn has_transactions_across_shards(&self) -> bool {
+        false
+    }
+
+    /// Decodes the parts of a transaction across groups that a command asks shards to prepare. The
+    /// servers must emit [`labrpc::Event::TransactionPart`] for each step that a shard takes.
+    fn decode_parts(&self, group: u32, command: &[u8]) -> Vec<LoggedPart> {
+        let _ = (group, command);
+        Vec::new()
+    }
+
     /// The procedures of an operator, if the store has them.
     fn operated(&self) -> Option<&dyn super::operated_cluster::OperatedCluster> {
         None
@@ -95,13 +108,25 @@ pub struct LoggedOperation {
     pub has_receipt: bool,
 }
 
+/// The part of one shard in a transaction across groups.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct LoggedPart {
+    /// The shard that is asked to prepare the part.
+    pub shard: u32,
+    /// All shards of the transaction. The first one keeps the verdict.
+    pub shards: Vec<u32>,
+    /// The guards and operations on the keys of the shard.
+    pub txn: Txn,
+}
+
 /// The reply to an operation.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub struct ClerkReply {
     /// The result.
     pub reply: Reply,
     /// The entries that the result comes from: the operation's own entry, or the last entry that a
-    /// read has seen. A scan of several shards names one entry for each shard, shard 0 first. Empty
+    /// read has seen. A scan of several shards names one entry for each shard, shard 0 first. So
+    /// does a transaction across groups, for the shards of its keys, unless a guard fails. Empty
     /// if the service does not expose its log.
     pub positions: Vec<LogPosition>,
 }
