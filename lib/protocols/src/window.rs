@@ -6,7 +6,7 @@
 
 use crate::bugs::{bug, execute_all_at_once};
 use crate::{Backend, BackendError, BatchOutcome, TxnResult};
-use kvapi::{MAX_BATCH_BYTES, MAX_BATCH_OPS, MAX_VALUE, OpResult, Txn, TxnReply};
+use kvapi::{MAX_BATCH_BYTES, MAX_BATCH_OPS, MAX_VALUE, OpResult, OpStatus, Txn, TxnOp, TxnReply};
 
 /// A window is full when it has this many operations, or this many bytes of keys and values. Each
 /// window costs a round trip, but the windows of several connections should fit into one batch.
@@ -35,10 +35,6 @@ impl Window {
         self.ops += txn.op_count();
         self.bytes += txn.size();
         self.pending.push(txn);
-    }
-
-    pub fn ops(&self) -> usize {
-        self.ops
     }
 
     pub fn is_full(&self) -> bool {
@@ -81,6 +77,21 @@ impl Window {
             self.reservation = None;
         }
         result
+    }
+
+    /// Turns the only transaction that is left, which has these operations and a result, into one
+    /// transaction for each operation. Those that the store could not execute together are pending.
+    pub fn separate(&mut self, ops: Vec<TxnOp>) {
+        let results = match self.results.next().expect("the transaction has a result") {
+            Ok(TxnReply::Committed(all)) => {
+                let done = all.into_iter().take_while(|it| it.status != OpStatus::ReplyTooLarge);
+                done.map(|result| Ok(TxnReply::Committed(vec![result]))).collect()
+            }
+            Err(BackendError::Refused(_)) => Vec::new(),
+            failure => vec![failure; ops.len()],
+        };
+        ops.into_iter().skip(results.len()).for_each(|op| self.push(op.into()));
+        self.results = results.into_iter();
     }
 
     /// How many of the pending transactions fit into one batch.

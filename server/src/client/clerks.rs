@@ -2,7 +2,7 @@
 //!
 //! A clerk opens a session before its first write, and uses it for all its writes. A shard that has
 //! too many sessions evicts some, even if their clerks still write. Therefore reads have
-//! separate clerks, which never open a session: only concurrent writes need further sessions.
+//! separate clerks. These open a session only to lock keys of several groups that keep changing.
 
 use shardlab::shardkv::Clerk;
 use shardlab::shardmaster::{GroupId, ShardConfig, ShardId, shard_of};
@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 /// Default number of idle clerks to keep for writes. Each has a session in every shard that it has
 /// written to.
 const DEFAULT_MAX_IDLE_WRITERS: usize = 16;
-/// Number of idle clerks to keep for reads. They cost only memory.
+/// Number of idle clerks to keep for reads. Most cost only memory.
 const MAX_IDLE_READERS: usize = 1_024;
 
 /// The kind of operation that a clerk is for.

@@ -4,7 +4,7 @@ use super::clerks::Purpose;
 use super::{Client, ClientError};
 use bytes::Bytes;
 use kvapi::{OpKind, OpResult, OpStatus, Ttl, Txn, TxnOp, TxnReply};
-use shardlab::rsm::Failure;
+use shardlab::rsm::{Failure, RetryPolicy};
 use shardlab::shardkv::Clerk;
 use shardlab::shardmaster::ShardConfig;
 use std::sync::Arc;
@@ -69,6 +69,11 @@ impl Client {
         Clerk::new(self.host.env(), self.masters.clone(), self.retry_policy)
     }
 
+    /// Changes the total time for each operation of such a clerk.
+    pub(crate) fn set_timeout_of(&self, clerk: &mut Clerk, timeout: Duration) {
+        clerk.set_retry_policy(RetryPolicy { deadline: timeout, ..self.retry_policy });
+    }
+
     /// Executes a batch or a prefix of it, or returns `None` if it is blocked: see
     /// [`Clerk::try_transact`].
     pub(crate) async fn try_transact_with(
@@ -79,7 +84,7 @@ impl Client {
         self.update_servers(clerk);
         let is_read_only = batch.iter().all(Txn::is_read_only);
         let purpose = if is_read_only { Purpose::Read } else { Purpose::Write };
-        let outcome = clerk.transact(batch).await.map(Some);
+        let outcome = clerk.try_transact(batch).await;
         self.clerks.learn_from(clerk);
         match outcome {
             Ok(executed) => Ok(executed.map(|(_, replies)| replies)),

@@ -20,7 +20,7 @@ const WORDS: &str = "get |gets |gat |gats |set |add |replace |append |prepend |c
 /// The limit of the output of one call, because the store has only small values.
 const MAX_OUTPUT: usize = 257 << 10;
 /// The memory for the commands of one window, besides their keys and values.
-const MAX_WINDOW: usize = 1 << 20;
+const MAX_WINDOW: usize = 4 << 20;
 
 /// Checks the properties for one input.
 pub fn holds(data: &[u8]) {

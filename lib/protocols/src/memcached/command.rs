@@ -30,7 +30,7 @@ pub enum Work {
     Other(OtherCommand),
 }
 
-/// A command, or a part of one, that is one transaction.
+/// A command, or a part of one, that is one operation.
 #[derive(PartialEq, Eq, Debug)]
 pub struct KeyCommand {
     pub op: TxnOp,

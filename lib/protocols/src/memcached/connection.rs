@@ -11,8 +11,9 @@ use crate::window::{IDLE_COMMANDS, Incomplete, WINDOW_OPS, Window, execute_serie
 use crate::{Backend, BackendError, Connection, Flow, TxnResult};
 use bytes::{Bytes, BytesMut};
 use futures::future::BoxFuture;
-use kvapi::{OpResult, TxnReply};
+use kvapi::{MAX_BATCH_OPS, OpResult, Txn, TxnOp, TxnReply};
 use std::collections::VecDeque;
+use std::iter;
 use std::sync::Arc;
 
 /// The maximum length of the queue. It also holds replies that need no transaction.
@@ -38,6 +39,9 @@ enum QueuedWork {
         form: ReplyForm,
         noreply: bool,
     },
+    /// The next transaction of the window has these operations, and is its last. One `Submitted`
+    /// follows for each of them.
+    Joined(Vec<TxnOp>),
     Other(OtherCommand),
 }
 
@@ -53,22 +57,17 @@ impl MemcachedConnection {
         }
     }
 
-    /// Whether the queue takes more work. The keys of a retrieval command stay together, unless
-    /// they are more than a window.
-    fn has_room(&self) -> bool {
-        match self.reader.is_in_retrieval() {
-            true => self.window.ops() < 2 * WINDOW_OPS,
-            false => !self.window.is_full() && self.queue.len() < MAX_QUEUE,
-        }
-    }
-
     /// Fills the empty queue. Returns `NeedInput` if the input has no more complete commands.
     fn fill_window(&mut self, backend: &dyn Backend, input: &mut BytesMut) -> Flow {
         let now = backend.unix_millis();
-        while self.has_room() {
+        while !self.window.is_full() && self.queue.len() < MAX_QUEUE {
             match self.reader.next(input, now) {
                 None => return Flow::NeedInput,
                 Some(Work::Key(KeyCommand { op, form, noreply })) => {
+                    if let Some(second) = self.reader.next_key() {
+                        self.join_keys([op, second.op], form);
+                        break;
+                    }
                     // Only a value is returned with its key.
                     let key = if op.returns_value { op.key.clone() } else { Bytes::new() };
                     self.window.push(op.into());
@@ -91,6 +90,27 @@ impl MemcachedConnection {
             }
         }
         Flow::Continue
+    }
+
+    /// Adds the keys of a retrieval command as one transaction, so that they are read at one
+    /// instant. If their values do not fit into one reply, the rest is read afterwards. So no other
+    /// command may follow in this window.
+    fn join_keys(&mut self, first: [TxnOp; 2], form: ReplyForm) {
+        let others = iter::from_fn(|| self.reader.next_key()).map(|command| command.op);
+        let ops = Vec::from_iter(first.into_iter().chain(others).take(MAX_BATCH_OPS));
+        self.queue.push_back(QueuedWork::Joined(ops.clone()));
+        let submitted =
+            |op: &TxnOp| QueuedWork::Submitted { key: op.key.clone(), form, noreply: false };
+        self.queue.extend(ops.iter().map(submitted));
+        if ops.len() < MAX_BATCH_OPS {
+            self.end_retrieval();
+        }
+        self.window.push(Txn { guards: Vec::new(), ops });
+    }
+
+    fn end_retrieval(&mut self) {
+        self.reader.skip_keys();
+        self.queue.push_back(QueuedWork::Other(OtherCommand::EndOfValues));
     }
 
     /// Replies to the first command of the queue. Returns a flow if the call of `serve` must end.
@@ -116,6 +136,7 @@ impl MemcachedConnection {
                     return report("", error, noreply, output);
                 }
             },
+            QueuedWork::Joined(ops) => self.window.separate(ops),
             QueuedWork::Other(OtherCommand::Reply(None)) => {}
             QueuedWork::Other(OtherCommand::Reply(Some(line))) => write_line(line, output),
             QueuedWork::Other(OtherCommand::EndOfValues) => {
@@ -154,8 +175,7 @@ impl MemcachedConnection {
         let is_end = |work: &_| matches!(work, QueuedWork::Other(OtherCommand::EndOfValues));
         // Otherwise the reader is already at a later command.
         if !self.queue.iter().any(is_end) {
-            self.reader.skip_keys();
-            self.queue.push_back(QueuedWork::Other(OtherCommand::EndOfValues));
+            self.end_retrieval();
         }
     }
 
@@ -219,7 +239,11 @@ impl Connection for MemcachedConnection {
             self.window.execute(backend).await;
             while output.len() < limit {
                 let work = match self.queue.front() {
-                    Some(QueuedWork::Submitted { .. }) if !self.window.has_result() => break,
+                    Some(QueuedWork::Submitted { .. } | QueuedWork::Joined(_))
+                        if !self.window.has_result() =>
+                    {
+                        break;
+                    }
                     _ => self.queue.pop_front(),
                 };
                 let Some(work) = work else {

@@ -79,14 +79,15 @@ impl CommandReader {
         }
     }
 
-    /// Whether a retrieval command has begun, and has not ended.
-    pub(super) fn is_in_retrieval(&self) -> bool {
-        matches!(self.expected, ExpectedInput::Keys(_))
+    /// Takes the next key of the current retrieval command, if there is one.
+    pub(super) fn next_key(&mut self) -> Option<KeyCommand> {
+        let ExpectedInput::Keys(keys) = &mut self.expected else { return None };
+        keys.next()
     }
 
     /// Forgets the remaining keys of a retrieval command, and its end.
     pub(super) fn skip_keys(&mut self) {
-        debug_assert!(self.is_in_retrieval());
+        debug_assert!(matches!(self.expected, ExpectedInput::Keys(_)));
         self.expected = ExpectedInput::default();
     }
 

@@ -4,8 +4,8 @@
 //! batches grow with the load, and a lane needs only one session. Windows have no order among each
 //! other, because a connection waits for one window before it submits the next.
 //!
-//! A lane never waits for a locked key. It hands the windows of a blocked batch back, and each is
-//! then retried alone, with one of the lane's spare clerks.
+//! A lane does not wait long for a locked key. It hands the blocked window back, which is then
+//! retried alone, with one of the lane's spare clerks.
 
 use super::attempt::{self, Attempt, BatchResult};
 use crate::client::{Clerk, Client};
@@ -29,6 +29,16 @@ const RETRY_PAUSES: [Duration; 2] = [Duration::from_millis(1), Duration::from_mi
 /// No retry begins with less time left. A server may hold a blocked transaction for a while, and a
 /// write would have an unknown outcome if the deadline came first.
 const RETRY_TIME: Duration = Duration::from_millis(500);
+
+/// Where the keys of a lane's batches are.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Reach {
+    /// A group executes a batch up to the first locked key. So if nothing was executed, the first
+    /// window is blocked.
+    OneGroup,
+    /// A locked key of any window blocks the whole batch.
+    SeveralGroups,
+}
 
 /// A window without a result.
 struct QueuedWindow {
@@ -71,7 +81,7 @@ pub struct Lane {
 }
 
 impl Lane {
-    pub fn new() -> (Lane, LaneBacklog) {
+    pub fn new(reach: Reach) -> (Lane, LaneBacklog) {
         let (sender, arrivals) = mpsc::unbounded_channel();
         let lane = Lane {
             arrivals: sender,
@@ -81,7 +91,10 @@ impl Lane {
             retries: Semaphore::new(SPARE_CLERKS),
         };
         let is_stalled = lane.is_stalled.clone();
-        (lane, LaneBacklog { arrivals, waiting: VecDeque::new(), sent: Vec::new(), is_stalled })
+        (
+            lane,
+            LaneBacklog { reach, arrivals, waiting: VecDeque::new(), sent: Vec::new(), is_stalled },
+        )
     }
 
     /// See [`STALL_TIME`].
@@ -110,8 +123,10 @@ impl Lane {
         {
             let idle = labrpc::lock(&self.spare_clerks).pop();
             let mut clerk = idle.unwrap_or_else(|| client.create_clerk());
-            let result =
-                timeout_at(deadline, attempt::send(client, &mut clerk, window.into())).await;
+            // A clerk that gives up by itself may know that nothing was executed.
+            client.set_timeout_of(&mut clerk, deadline - Instant::now());
+            let sending = attempt::send(client, &mut clerk, window.into());
+            let result = timeout_at(deadline + STALL_TIME, sending).await;
             labrpc::lock(&self.spare_clerks).push(clerk);
             drop(permit);
             match result {
@@ -130,6 +145,7 @@ impl Lane {
 
 /// The end of a lane that sends the batches.
 pub struct LaneBacklog {
+    reach: Reach,
     arrivals: mpsc::UnboundedReceiver<QueuedWindow>,
     /// The windows for the next batches, oldest first.
     waiting: VecDeque<QueuedWindow>,
@@ -211,6 +227,12 @@ impl LaneBacklog {
         let is_shared = self.sent.len() > 1;
         let error = match result {
             Ok(Some(replies)) => return self.distribute(replies),
+            Ok(None) if self.reach == Reach::OneGroup => {
+                if let Some(first) = self.sent[0].window.take() {
+                    first.answer(|_| Attempt::Blocked);
+                }
+                return self.distribute(Vec::new());
+            }
             Ok(None) => None,
             // A window must not get the refusal that another one has caused.
             Err(error) if is_shared && error.refuses_first_transaction() => None,
@@ -228,13 +250,10 @@ impl LaneBacklog {
     fn distribute(&mut self, replies: Vec<TxnReply>) {
         let mut replies = replies.into_iter();
         let mut left_out = Vec::new();
-        for (nth, SentWindow { len, window }) in self.sent.drain(..).enumerate() {
+        for SentWindow { len, window } in self.sent.drain(..) {
             let own = Vec::from_iter(replies.by_ref().take(len).map(Ok));
             let Some(window) = window else { continue };
-            // The keys of a memcached `get` are read at one instant, even if the values of other
-            // windows have filled the reply.
-            let is_torn = nth > 0 && own.len() < len && window.txns.iter().all(Txn::is_read_only);
-            if own.is_empty() || is_torn {
+            if own.is_empty() {
                 left_out.push(window);
             } else {
                 window.answer(|_| Attempt::Finished(own));

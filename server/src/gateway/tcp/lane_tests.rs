@@ -18,7 +18,11 @@ struct TestLane {
 
 impl TestLane {
     fn new() -> TestLane {
-        let (lane, backlog) = Lane::new();
+        TestLane::of(Reach::OneGroup)
+    }
+
+    fn of(reach: Reach) -> TestLane {
+        let (lane, backlog) = Lane::new(reach);
         TestLane { lane, backlog }
     }
 
@@ -72,19 +76,6 @@ fn a_window_gets_the_results_of_its_prefix_and_the_later_windows_begin_the_next_
 }
 
 #[test]
-fn reads_are_divided_only_if_they_begin_the_batch() {
-    let mut lane = TestLane::new();
-    drop(lane.submit(&[get()]));
-    let mut reads = lane.submit(&[get(), get(), get()]);
-    assert_eq!(lane.batch().len(), 4);
-    lane.commit(2);
-    assert_eq!((&mut reads).now_or_never(), None);
-    assert_eq!(lane.batch().len(), 3);
-    lane.commit(2);
-    assert_eq!(reads.now_or_never(), committed(2));
-}
-
-#[test]
 fn a_batch_ends_before_the_window_that_exceeds_the_limit_of_operations_or_bytes() {
     let large = TxnOp::new("a", OpKind::set(vec![0; MAX_VALUE - 1])).into();
     for (window, fitting) in [(vec![incr(1); 1_000], 4_000), (vec![large; 2], 4)] {
@@ -112,14 +103,17 @@ fn a_failed_batch_is_not_sent_again_and_only_its_writes_can_have_an_unknown_outc
 }
 
 #[test]
-fn the_windows_of_a_blocked_batch_leave_the_lane() {
-    let mut lane = TestLane::new();
-    let attempts = [1, 2].map(|by| lane.submit(&[incr(by)]));
-    lane.batch();
-    drop(lane.submit(&[incr(3)]));
-    lane.backlog.finish_batch(Ok(None));
-    assert!(attempts.into_iter().all(|it| it.now_or_never() == Some(Attempt::Blocked)));
-    assert_eq!(lane.batch(), [incr(3)]);
+fn the_windows_that_may_have_blocked_a_batch_leave_the_lane() {
+    for (reach, blocked) in [(Reach::OneGroup, 1), (Reach::SeveralGroups, 2)] {
+        let mut lane = TestLane::of(reach);
+        let attempts = [1, 2].map(|by| lane.submit(&[incr(by)]));
+        lane.batch();
+        drop(lane.submit(&[incr(3)]));
+        lane.backlog.finish_batch(Ok(None));
+        let answered = Vec::from_iter(attempts.into_iter().filter_map(FutureExt::now_or_never));
+        assert!(answered.len() == blocked && answered.iter().all(|it| *it == Attempt::Blocked));
+        assert_eq!(lane.batch(), [1, 2, 3].map(incr)[blocked..]);
+    }
 }
 
 #[test]

@@ -10,7 +10,7 @@
 //! | spans groups | of the reads or the writes for these groups | waits while any of them is down |
 
 use super::attempt::Attempt;
-use super::lane::{Lane, STALL_TIME};
+use super::lane::{Lane, Reach, STALL_TIME};
 use super::memory::WindowMemory;
 use super::observer::RequestObserver;
 use crate::client::disks::explain_refusal;
@@ -34,7 +34,7 @@ const MAX_SPANNING_LANES: usize = 32;
 
 const LANE_IS_FULL: &str = "this node has too many requests in progress; retry later";
 const STILL_BLOCKED: &str =
-    "a key is locked by another transaction, or its shard is moving; retry later";
+    "a key is locked, its shard is moving, or its group does not reply; retry later";
 
 /// One bit for each group. Groups whose ids differ by 64 share a bit, which makes their lanes less
 /// isolated, but no less correct.
@@ -83,7 +83,7 @@ impl Lanes {
             tasks: Mutex::default(),
             memory: WindowMemory::default(),
         };
-        lanes.of_shards = (0..shards).map(|_| lanes.start_lane()).collect();
+        lanes.of_shards = (0..shards).map(|_| lanes.start_lane(Reach::OneGroup)).collect();
         lanes
     }
 
@@ -91,8 +91,8 @@ impl Lanes {
         self.of_shards.len() as u32
     }
 
-    fn start_lane(&self) -> Lane {
-        let (lane, backlog) = Lane::new();
+    fn start_lane(&self, reach: Reach) -> Lane {
+        let (lane, backlog) = Lane::new(reach);
         let context = self.context.clone();
         labrpc::lock(&self.tasks).spawn(async move { backlog.run(&context.client).await });
         lane
@@ -103,11 +103,12 @@ impl Lanes {
         if let Some(lane) = lanes.get(&name) {
             return lane.clone();
         }
-        let spans = |name: &&LaneName| name.groups.len() > 1;
-        if spans(&&name) && lanes.keys().filter(spans).count() >= MAX_SPANNING_LANES {
+        let spans = |name: &LaneName| name.groups.len() > 1;
+        let reach = if spans(&name) { Reach::SeveralGroups } else { Reach::OneGroup };
+        if spans(&name) && lanes.keys().filter(|it| spans(it)).count() >= MAX_SPANNING_LANES {
             name.groups = GroupSet::ALL;
         }
-        lanes.entry(name).or_insert_with(|| Arc::new(self.start_lane())).clone()
+        lanes.entry(name).or_insert_with(|| Arc::new(self.start_lane(reach))).clone()
     }
 
     fn lane_of_first_key(&self, window: &[Txn]) -> &Lane {
@@ -136,8 +137,11 @@ impl Lanes {
             (window, attempt) = self.read_with_group(name, window, since).await;
         }
         let deadline = since + REPLY_TIMEOUT;
-        // A flush takes effect at one instant only as a batch of its own.
-        if attempt == Attempt::Blocked && window[0].as_clear().is_none() {
+        // A flush takes effect at one instant only as a batch of its own. Guards share no two-phase
+        // commit with others, so they would only wait for each other in the lane.
+        let goes_alone =
+            window[0].as_clear().is_some() || (spanning.is_some() && !window[0].guards.is_empty());
+        if attempt == Attempt::Blocked && !goes_alone {
             (window, attempt) = lane.submit(window, deadline).await;
         }
         let mut results = match attempt {

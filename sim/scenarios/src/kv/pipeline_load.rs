@@ -72,7 +72,9 @@ impl PipelineLoad<'_> {
     fn steps(&mut self, via: ClientProtocol) -> Vec<PipelineStep> {
         let count = self.rng.in_range(2..=6);
         match (via, self.rng.below(10)) {
-            (ClientProtocol::Memcached, _) => (0..count).map(|_| self.single(500_000)).collect(),
+            (ClientProtocol::Memcached, _) => {
+                (0..count).map(|_| self.memcached_command()).collect()
+            }
             (_, 0..4) => (0..count).map(|_| self.command()).collect(),
             (_, 4..8) => (0..count / 2).flat_map(|_| self.transaction()).collect(),
             _ => vec![self.command(), self.scan(), self.command()],
@@ -108,6 +110,13 @@ impl PipelineLoad<'_> {
 
     fn single(&mut self, elsewhere: u32) -> PipelineStep {
         PipelineStep::Op(self.op(elsewhere))
+    }
+
+    fn memcached_command(&mut self) -> PipelineStep {
+        match self.rng.chance(200_000) {
+            true => PipelineStep::Mget(self.some_keys(700_000)),
+            false => self.single(500_000),
+        }
     }
 
     fn command(&mut self) -> PipelineStep {

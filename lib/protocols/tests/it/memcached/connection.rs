@@ -17,7 +17,7 @@ const UNKNOWN: &str = "SERVER_ERROR outcome unknown: the command may have been e
                        be executed later\r\n";
 const NOT_EXECUTED: &str = "SERVER_ERROR not executed: no leader\r\n";
 
-/// Records the operations. Those on the keys `unknown` and `refused` fail.
+/// Records the operations. Transactions with the key `unknown` or `refused` fail.
 struct ObservedBackend {
     store: MemoryBackend,
     ops: Mutex<Vec<TxnOp>>,
@@ -40,12 +40,14 @@ impl Backend for ObservedBackend {
 
     fn execute(&self, batch: Vec<Txn>) -> BatchFuture<'_> {
         let results = batch.iter().map(|txn| {
-            let [op] = &txn.ops[..] else { panic!("{txn:?} has not exactly one operation") };
-            self.ops.lock().unwrap().push(op.clone());
-            match &op.key[..] {
-                b"unknown" => Err(BackendError::Unknown),
-                b"refused" => Err(BackendError::NotExecuted("no leader".into())),
-                _ => self.store.transact(txn),
+            self.ops.lock().unwrap().extend_from_slice(&txn.ops);
+            let has = |key: &str| txn.keys().any(|it| it == key);
+            if has("unknown") {
+                Err(BackendError::Unknown)
+            } else if has("refused") {
+                Err(BackendError::NotExecuted("no leader".into()))
+            } else {
+                self.store.transact(txn)
             }
         });
         let results = results.collect();
@@ -137,27 +139,22 @@ fn a_command_that_was_not_executed_gets_one_error() {
     );
     let value = "VALUE a 0 1\r\nx\r\n";
     let replies = client.say("get a refused a refused\r\nget a\r\n");
-    assert_eq!(replies, [value, NOT_EXECUTED, value, "END\r\n"].concat());
+    assert_eq!(replies, [NOT_EXECUTED, value, "END\r\n"].concat());
     assert!(!client.is_closed);
-    for (command, replies) in [
-        // The client takes the error for the reply to `delete a`, which is executed.
-        ("delete refused noreply\r\ndelete a\r\n", UNKNOWN.into()),
-        ("gat 9 refused unknown\r\n", [NOT_EXECUTED, UNKNOWN].concat()),
-    ] {
-        let mut client = LocalClient::new(&backend);
-        assert_eq!((client.say(command), client.is_closed), (replies, true));
-    }
+    // The client takes the error for the reply to `delete a`, which is executed.
+    assert_eq!(client.say("delete refused noreply\r\ndelete a\r\n"), UNKNOWN);
+    assert!(client.is_closed);
 }
 
 #[test]
 fn a_failed_retrieval_submits_no_further_window_but_the_next_command_is_complete() {
     let backend = ObservedBackend::new();
-    let (mut client, keys) = (LocalClient::new(&backend), " a".repeat(3_000));
-    for (first, submitted) in [(format!("gat -1 refused{keys}"), 2_048), ("get refused".into(), 1)]
+    let (mut client, keys) = (LocalClient::new(&backend), " a".repeat(5_000));
+    for (first, submitted) in [(format!("gat -1 refused{keys}"), 4_096), ("get refused".into(), 1)]
     {
         let replies = client.say(&format!("{first}\r\nget{keys}\r\n"));
         assert_eq!(replies, [NOT_EXECUTED, "END\r\n"].concat());
-        assert_eq!(backend.take_ops().len(), submitted + 3_000);
+        assert_eq!(backend.take_ops().len(), submitted + 5_000);
     }
 }
 
@@ -167,14 +164,29 @@ fn pipelines_and_long_lists_of_keys_are_submitted_in_windows() {
     let pipeline = |commands| "incr a 1\r\n".repeat(commands);
     for (commands, batches) in [
         (pipeline(2_000), vec![1_024, 976]),
-        (get(3_000), vec![2_048, 952]),
-        // The end of the window does not separate the keys.
-        (pipeline(1_023) + &get(1_024) + &get(1), vec![2_047, 1]),
+        (get(4_096), vec![1]),
+        (get(5_000), vec![1, 1]),
+        (pipeline(5) + &get(1) + &get(100) + &get(1), vec![7, 1]),
     ] {
         let backend = MemoryBackend::new(4);
         LocalClient::new(&backend).say(&commands);
         assert_eq!(backend.batches(), batches);
     }
+}
+
+#[test]
+fn keys_that_one_transaction_cannot_read_are_read_separately_before_the_next_command() {
+    let backend = MemoryBackend::new(4);
+    let mut client = LocalClient::new(&backend);
+    let value = "x".repeat(MAX_VALUE);
+    client.say(&format!("set a 0 0 {MAX_VALUE}\r\n{value}\r\nset b 0 0 1\r\ny\r\n"));
+    backend.fail_next(BackendError::Refused("an upgrade is in progress".into()));
+    backend.batches();
+    assert_eq!(client.say("get c b\r\n"), "VALUE b 0 1\r\ny\r\nEND\r\n");
+    assert_eq!(backend.batches(), [1, 2]);
+    let values = format!("VALUE a 0 {MAX_VALUE}\r\n{value}\r\n").repeat(6);
+    assert!(client.say("get a a a a a c a\r\ndelete a\r\n") == values + "END\r\nDELETED\r\n");
+    assert_eq!(backend.batches(), [1, 3, 1]);
 }
 
 #[test]

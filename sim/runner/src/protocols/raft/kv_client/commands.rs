@@ -21,7 +21,12 @@ pub(super) fn request(protocol: ClientProtocol, txn: &Txn) -> Option<Vec<u8>> {
             Some(redis_request(&commands))
         }
         (ClientProtocol::Memcached, [op]) => memcached_command(op),
-        (ClientProtocol::Memcached, _) => None,
+        (ClientProtocol::Memcached, ops) => {
+            let is_get = |op| memcached_command(op).is_some_and(|it| it.starts_with(b"gets "));
+            let words = [&b"gets"[..]].into_iter().chain(ops.iter().map(|op| &op.key[..]));
+            let is_retrieval = !ops.is_empty() && ops.iter().all(is_get);
+            is_retrieval.then(|| line(Vec::from_iter(words).join(&b' ')))
+        }
     }
 }
 
@@ -31,6 +36,10 @@ pub(super) fn reply(protocol: ClientProtocol, txn: &Txn, results: &[OpResult]) -
         ClientProtocol::Redis => redis_reply,
         ClientProtocol::Memcached => memcached_reply,
     };
+    if protocol == ClientProtocol::Memcached && txn.ops.len() > 1 {
+        let values = txn.ops.iter().zip(results).filter_map(|(op, it)| memcached_value(op, it));
+        return values.flatten().chain(line("END")).collect();
+    }
     let start = start_of_reply(txn.ops.len());
     let replies = txn.ops.iter().zip(results).flat_map(|(op, result)| answer(op, result));
     start.bytes().chain(replies).collect()
@@ -183,11 +192,17 @@ fn memcached_command(TxnOp { key, condition, kind, returns_value }: &TxnOp) -> O
     })
 }
 
-fn memcached_reply(op: &TxnOp, OpResult { status, before, value }: &OpResult) -> Vec<u8> {
-    if let (Some(info), Some(value)) = (before, value) {
-        let numbers = format!(" {} {} {}", info.flags, value.len(), info.value_revision);
-        let first = [b"VALUE ", &op.key[..], numbers.as_bytes()].concat();
-        return [line(first), line(value), line("END")].concat();
+/// The lines that return a value, if the result has one.
+fn memcached_value(op: &TxnOp, result: &OpResult) -> Option<Vec<u8>> {
+    let (info, value) = result.before.zip(result.value.as_ref())?;
+    let numbers = format!(" {} {} {}", info.flags, value.len(), info.value_revision);
+    let first = [b"VALUE ", &op.key[..], numbers.as_bytes()].concat();
+    Some([line(first), line(value)].concat())
+}
+
+fn memcached_reply(op: &TxnOp, result @ OpResult { status, before, .. }: &OpResult) -> Vec<u8> {
+    if let Some(value) = memcached_value(op, result) {
+        return [value, line("END")].concat();
     }
     let stores = written_bytes(op).is_some();
     let is_cas = matches!(op.condition, Precondition::ValueRevision(_));

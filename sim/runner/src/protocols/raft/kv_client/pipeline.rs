@@ -71,17 +71,18 @@ impl Worker {
             let queued = ops.iter().map(resolve).filter_map(queue);
             [start].into_iter().chain(queued).chain([(array(&[end]), command)]).collect()
         };
+        let gets = |keys: &[String]| {
+            all(keys).into_iter().map(|key| returning(plain_op(key, OpKind::Read))).collect()
+        };
         vec![match step {
-            PipelineStep::Op(op) => {
-                let txn = Txn { guards: Vec::new(), ops: vec![resolve(op)] };
-                let Some(request) = commands::request(via, &txn) else { return Vec::new() };
-                (request, SentCommand::Keys(txn.ops, KeysReply::OfOperation))
+            PipelineStep::Op(op) => return one_command(via, vec![resolve(op)]),
+            PipelineStep::Mget(keys) if via == ClientProtocol::Memcached => {
+                return one_command(via, gets(keys));
             }
             PipelineStep::Wait(_) => return Vec::new(),
             _ if via == ClientProtocol::Memcached => return Vec::new(),
             PipelineStep::Mget(keys) => {
-                let ops = all(keys).into_iter().map(|key| returning(plain_op(key, OpKind::Read)));
-                (command("MGET", all(keys)), SentCommand::Keys(ops.collect(), KeysReply::Values))
+                (command("MGET", all(keys)), SentCommand::Keys(gets(keys), KeysReply::Values))
             }
             PipelineStep::Mset { keys, value } => {
                 let words = all(keys).into_iter().flat_map(|key| [key, bytes(value)]).collect();
@@ -112,6 +113,13 @@ impl Worker {
             }
         }]
     }
+}
+
+/// The command for these operations, if the protocol has one.
+fn one_command(via: ClientProtocol, ops: Vec<TxnOp>) -> Vec<Encoded> {
+    let txn = Txn { guards: Vec::new(), ops };
+    let request = commands::request(via, &txn);
+    Vec::from_iter(request.map(|it| (it, SentCommand::Keys(txn.ops, KeysReply::OfOperation))))
 }
 
 fn command(name: &str, arguments: Vec<Bytes>) -> Vec<u8> {
