@@ -132,18 +132,20 @@ impl Lanes {
             let results = vec![Err(BackendError::NotExecuted(LANE_IS_FULL.into())); window.len()];
             return BatchOutcome::new(window, results);
         };
-        let mut attempt = Attempt::Blocked;
+        let mut of_group = None;
         if is_read_only && groups.len() == 1 {
-            (window, attempt) = self.read_with_group(name, window, since).await;
+            (window, of_group) = self.read_with_group(name, window, since).await;
         }
         let deadline = since + REPLY_TIMEOUT;
         // A flush takes effect at one instant only as a batch of its own. Guards share no two-phase
         // commit with others, so they would only wait for each other in the lane.
         let goes_alone =
             window[0].as_clear().is_some() || (spanning.is_some() && !window[0].guards.is_empty());
-        if attempt == Attempt::Blocked && !goes_alone {
-            (window, attempt) = lane.submit(window, deadline).await;
-        }
+        let (window, attempt) = match of_group {
+            Some(attempt) => (window, attempt),
+            None if goes_alone => (window, Attempt::Blocked),
+            None => lane.submit(window, deadline).await,
+        };
         let mut results = match attempt {
             Attempt::Finished(results) => results,
             _ => Box::pin(self.retry(lane, &window, attempt, deadline)).await,
@@ -154,23 +156,21 @@ impl Lanes {
     }
 
     /// Tries a read in the lane of its group. That lane stalls if the first shard of its batch is
-    /// moving. But a read can be sent twice, so it then counts as blocked, and goes to the lane of
-    /// its own shard.
+    /// moving. But a read can be sent twice, so it then gives up and returns `None`, and the read
+    /// goes to the lane of its own shard.
     async fn read_with_group(
         &self,
         name: LaneName,
         window: Vec<Txn>,
         since: Instant,
-    ) -> (Vec<Txn>, Attempt) {
+    ) -> (Vec<Txn>, Option<Attempt>) {
         let lane = self.lane_of_groups(name);
         if lane.is_stalled() {
-            return (window, Attempt::Blocked);
+            return (window, None);
         }
         match lane.submit(window, since + STALL_TIME).await {
-            (window, Attempt::Finished(results)) if results[0].is_err() => {
-                (window, Attempt::Blocked)
-            }
-            answered => answered,
+            (window, Attempt::Finished(results)) if results[0].is_err() => (window, None),
+            (window, attempt) => (window, Some(attempt)),
         }
     }
 
