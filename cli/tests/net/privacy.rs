@@ -111,9 +111,6 @@ fn a_secret_protects_every_port_also_after_a_restore() {
     let (mut sandbox, http) = (Sandbox::new("secret-everywhere"), free_http_ports());
     fs::write(sandbox.root.join("secret"), "0123456789abcdef0123").unwrap();
     let small = "--groups 1 --replicas 1";
-    let (code, line) = sandbox
-        .run_err(&args(&format!("cluster up {small} --secret-file secret --memcached --dir data")));
-    assert!(code == 2 && line.contains("memcached has no passwords"), "{line}");
     let up = format!("cluster up {small} --secret-file secret --http {http} --redis --dir data");
     let up = sandbox.start_cluster(&args(&up), "up");
     sandbox.run_ok(&args(&format!("kv put key {VALUE} --dir data")));
@@ -135,6 +132,9 @@ fn a_secret_protects_every_port_also_after_a_restore() {
     sandbox.run_ok(&args(&format!("cluster restore saved {small} --dir data")));
     sandbox.start_cluster(&args(&format!("cluster up --http {http} --redis --dir data")), "up");
     check_ports(&sandbox);
+    let (code, line) = sandbox
+        .run_err(&args(&format!("cluster up {small} --secret-file secret --memcached --dir bad")));
+    assert!(code == 2 && line.contains("memcached has no passwords"), "{line}");
 
     sandbox.start_cluster(&args(&format!("cluster up {small} --dir open")), "up-open");
     let open = server::ClusterConfig::load(&sandbox.root.join("open/cluster.toml")).unwrap();

@@ -167,22 +167,28 @@ fn redirects_lead_to_the_key_while_its_shard_moves() {
         BufReader::new(connect(address, "EXISTS b\r\n")).lines().next().unwrap().unwrap()
     };
     let nodes = ["g1-1", "g2-1"].map(|node| addresses(&sandbox, node).redis);
+    // Most clients follow five redirects.
+    let follow = |node: &Option<String>| {
+        let mut at = node.clone();
+        let is_reached = (0..=5).any(|_| {
+            let reply = ask(&at);
+            at = reply.rsplit(' ').next().map(String::from);
+            !reply.starts_with("-MOVED")
+        });
+        assert!(is_reached, "the redirects go in a circle");
+    };
     // The key is in slot 3300, and so in shard 0.
-    for group in [2, 1, 2, 1] {
-        let mover = sandbox.spawn(&args(&format!("cluster move 0 {group} --dir data")), "move");
-        wait_until("the new owner has the shard", || {
-            let has_moved = sandbox.has_exited(mover);
-            for node in &nodes {
-                let mut at = node.clone();
-                // Most clients follow five redirects.
-                let is_reached = (0..=5).any(|_| {
-                    let reply = ask(&at);
-                    at = reply.rsplit(' ').next().map(String::from);
-                    !reply.starts_with("-MOVED")
-                });
-                assert!(is_reached, "the redirects go in a circle");
-            }
-            (has_moved && ask(&nodes[group - 1]) == ":0").then_some(())
+    for (old, new) in [(1, 2), (2, 1)] {
+        // The two nodes must disagree. Both views of the owners grow too old to be used. Then the
+        // new owner gets its next view just before the move, and the old owner just after it.
+        thread::sleep(Duration::from_millis(1_300));
+        ask(&nodes[new - 1]);
+        sandbox.run_ok(&args(&format!("cluster move 0 {new} --no-wait --dir data")));
+        wait_until("both nodes know the new owner", || {
+            follow(&nodes[old - 1]);
+            follow(&nodes[new - 1]);
+            (ask(&nodes[old - 1]).starts_with("-MOVED") && ask(&nodes[new - 1]) == ":0")
+                .then_some(())
         });
     }
 }
