@@ -95,7 +95,7 @@ impl From<SaveError<BackupError>> for BackupError {
             SaveError::Unavailable(group) => BackupError::Unavailable(group, Unavailable),
             SaveError::Unreadable(group) => BackupError::Unreadable(group),
             SaveError::NotUpgraded(_) | SaveError::Unsettled => {
-                BackupError::Client(ClientError::NotReady(error.to_string()))
+                BackupError::Client(crate::client::ClientError::NotReady(error.to_string()))
             }
             SaveError::NotServed(shard) => BackupError::NotServed(shard),
         }

@@ -36,5 +36,6 @@ mod parts;
 mod reader;
 pub(super) mod recovery;
 
+#[cfg(feature = "sim")]
 pub(super) use batch::Transacted;
 pub(super) use coordinator::Patience;

@@ -38,6 +38,7 @@ pub const CHECK_NAMES: &[&str] = &[
     "stale-read",
     "expiry",
     "watch",
+    "atomic-commit",
     "progress",
     "agreement",
     "convergence",

@@ -33,6 +33,8 @@ pub struct PlanBuilder {
     settings: Vec<&'static str>,
     /// Whether plans may contain a [`crate::PlannedCall`].
     pub has_extended_ops: bool,
+    /// Whether the keys of a transaction may be in several shards.
+    pub has_transactions_across_shards: bool,
     classes: Vec<MessageClass>,
     /// The system, if it is a ring. Its scenarios need to know the homes of a key.
     pub ring: Option<Arc<dyn RingSystem>>,
@@ -73,6 +75,9 @@ impl PlanBuilder {
                 .collect(),
             settings: options.supported_settings,
             has_extended_ops: system.as_kv().is_some_and(|kv| kv.has_extended_ops()),
+            has_transactions_across_shards: system
+                .as_kv()
+                .is_some_and(|kv| kv.has_transactions_across_shards()),
             ring: system.ring().cloned(),
             ring_abilities: system.ring().map(|_| options.ring_capabilities).unwrap_or_default(),
             is_store: system.as_kv().is_some(),

@@ -9,7 +9,7 @@ pub use runner_checks::RUNNER_CHECKS;
 use crate::raft::{Invariants, membership_change};
 use crate::ring;
 #[cfg(feature = "labs")]
-use crate::store::{expiry, reply_matches_log, stale_read, watch};
+use crate::store::{atomic_commit, expiry, reply_matches_log, stale_read, watch};
 use labrpc::sim::EventTime;
 use operation_checks::OPERATION_CHECKS;
 use sim_model::checks::{CheckInfo, Violation};
@@ -17,12 +17,13 @@ use sim_model::plan::Plan;
 
 /// Checks that compare the logs of all groups, or a log with what a server reports.
 #[cfg(feature = "labs")]
-static CROSS_GROUP_CHECKS: [&CheckInfo; 5] = [
+static CROSS_GROUP_CHECKS: [&CheckInfo; 6] = [
     &membership_change::IN_USE,
     &reply_matches_log::INFO,
     &stale_read::INFO,
     &expiry::INFO,
     &watch::INFO,
+    &atomic_commit::INFO,
 ];
 #[cfg(not(feature = "labs"))]
 static CROSS_GROUP_CHECKS: [&CheckInfo; 0] = [];

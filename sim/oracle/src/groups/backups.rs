@@ -1,9 +1,9 @@
 //! Compares backups and restores with the reference store, field by field.
 //!
-//! A backup need not show all shards at the same instant. But each shard must be exactly as it was
-//! at some point after the backup began.
+//! A backup must show all its shards as they were at one instant after it began.
 
 use super::Oracles;
+use super::instants::{CommittedPart, common, matching_instants};
 use crate::store::reference_map::{ReferenceMap, StorePoint};
 use crate::store::reference_store::StoreId;
 use history::{Key, quoted};
@@ -71,16 +71,27 @@ impl Oracles {
                 return Err(format!("it has {} twice", quoted(&saved.key)));
             }
         }
+        let mut instants = Vec::from_iter(std::iter::once(0..u64::MAX));
         for (id, store) in replies.stores() {
             if matches!(id, StoreId::Shard(shard) if missing.contains(shard)) {
                 continue;
             }
             let saved = by_store.remove(id).unwrap_or_default();
-            let points = store.reference.points_since(start.0.get(id).copied().unwrap_or_default());
-            let differences_at = |at: &StorePoint| differences(&store.reference, *at, &saved);
-            if points.iter().rev().all(|at| !differences_at(at).is_empty()) {
-                let fewest = points.iter().map(differences_at).min_by_key(Vec::len);
-                return Err(format!("it {}", fewest.unwrap_or_default()[0]));
+            let first = start.0.get(id).copied().unwrap_or_default();
+            let parts = match id {
+                StoreId::Shard(shard) => Vec::from_iter(replies.commits.committed_parts(*shard)),
+                StoreId::Group(_) => Vec::new(),
+            };
+            let parts = Vec::from_iter(parts.into_iter().map(|(txn, [from, to], home)| {
+                CommittedPart { txn, pending: from..to, is_orphan: missing.contains(&home) }
+            }));
+            let own =
+                matching_instants(store, &parts, first, &saved).map_err(|it| format!("it {it}"))?;
+            instants = common(&instants, &own);
+            if instants.is_empty() {
+                return Err(format!(
+                    "the cluster never had its keys of {id} and those of the lower shards at the same instant"
+                ));
             }
         }
         match by_store.into_keys().next() {
@@ -132,7 +143,7 @@ impl Oracles {
     }
 }
 
-fn differences(
+pub(super) fn differences(
     reference: &ReferenceMap,
     at: StorePoint,
     saved: &BTreeMap<&Key, &BackupKey>,

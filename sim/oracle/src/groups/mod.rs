@@ -6,6 +6,7 @@
 //! goes to the group of the other node.
 
 pub(crate) mod backups;
+mod instants;
 mod stores;
 
 use crate::catalog::{all_checks, runner_violation};
@@ -112,8 +113,12 @@ impl Oracles {
         let shard_of = move |key: &Key| service.as_kv()?.shard_of(&knobs, key);
         Oracles {
             threshold: plan.knobs.snapshot_bytes.map_or(0, u64::from),
-            replies: exposes_log
-                .then(|| ReplyMatchesLog::new(plan.groups, limits, Box::new(shard_of))),
+            replies: exposes_log.then(|| {
+                let mut replies = ReplyMatchesLog::new(plan.groups, limits, Box::new(shard_of));
+                replies.spans_shards =
+                    system.as_kv().is_some_and(|kv| kv.has_transactions_across_shards());
+                replies
+            }),
             stale_reads: StaleReads::default(),
             expiry: ExpiryBounds::default(),
             watchers: Watchers::default(),
@@ -251,15 +256,17 @@ impl Oracles {
         self.stamp = stamp;
         let replies = self.replies.as_mut()?;
         let place = group.log_position(index);
+        let is_repeated = replies.has_executed(place, entry);
         let result = replies.operation_executed(event_at(stamp), place, entry);
-        if let Some(point) = replies.point_of_write(place) {
+        for point in replies.points_of_write(place, &entry.call) {
             self.expiry.executed(stamp.at, point, &entry.call);
             let (store, _) = point;
             if !replies.stores()[&store].reference.expiring().is_empty() {
                 self.expiry.needs_ticks(store);
             }
         }
-        Some(self.reply_violation(Some(result))?.with_lesson(Some(reply_matches_log::OF_REPEATS)))
+        let lesson = is_repeated.then_some(reply_matches_log::OF_REPEATS);
+        Some(self.reply_violation(Some(result))?.with_lesson(lesson))
     }
 
     /// The writes that were executed, but whose replies no client has received. `None`: the service
@@ -434,6 +441,8 @@ fn checks_of_decoded_logs(plan: &Plan) -> Vec<&'static str> {
         let applies = match check.id {
             "shard-available" => plan.groups > 1,
             "expiry" => uses(|op| matches!(op, KvOp::Txn(_) | KvOp::Custom(_))),
+            // Only a service that exposes its log can report the steps of a transaction.
+            "atomic-commit" => false,
             "watch" => uses(|op| matches!(op, KvOp::Watch { .. })),
             _ => true,
         };

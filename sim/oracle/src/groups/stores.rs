@@ -2,16 +2,19 @@
 //! `expiry` and `watch`.
 
 use super::{GroupIndex, Oracles, is_applied};
+use crate::ghost::event_at;
 use crate::marks::{Mark, ServiceMarks};
+use crate::store::atomic_commit::{self, PartStep};
 use crate::store::expiry::{self, ExpiringKey};
 use crate::store::reference_store::StoreId;
 use crate::store::watch;
 use history::Call;
 use kvapi::ClockTick;
 use labrpc::settings::PUNCTUAL_EXPIRY;
-use labrpc::{Index, NodeId, Role};
+use labrpc::sim::EventTime;
+use labrpc::{Event, Index, NodeId, Role};
 use sim_model::checks::Violation;
-use sim_model::system::kv::{ChangesReply, ChangesRequest, ClerkReply};
+use sim_model::system::kv::{ChangesReply, ChangesRequest, ClerkReply, LoggedPart};
 use std::time::Duration;
 
 impl Oracles {
@@ -61,6 +64,34 @@ impl Oracles {
         Some(Violation::of(&expiry::INFO, detail, self.stamp))
     }
 
+    /// Checks a step of two-phase commit, when the first server applies its entry. `parts` are
+    /// those that the entry asks to prepare.
+    pub fn part_stepped(
+        &mut self,
+        stamp: EventTime,
+        (group, index): (GroupIndex, Index),
+        (event, parts): (&Event, &[LoggedPart]),
+        marks: &mut ServiceMarks,
+    ) -> Option<Violation> {
+        let &Event::TransactionPart { id, shard, stage } = event else { return None };
+        self.stamp = stamp;
+        let replies = self.replies.as_mut()?;
+        let step = PartStep { id, shard, stage, logged: parts.iter().find(|it| it.shard == shard) };
+        match replies.part_stepped(event_at(stamp), group.log_position(index), &step) {
+            Ok(executed) => {
+                let (at, prepared_at) = executed?;
+                let store = StoreId::Shard(shard);
+                marks.hit(Mark::TransactionAcrossGroups);
+                self.expiry.began_at(prepared_at, stamp.at, (store, at));
+                if !replies.stores()[&store].reference.expiring().is_empty() {
+                    self.expiry.needs_ticks(store);
+                }
+                None
+            }
+            Err(detail) => Some(Violation::of(&atomic_commit::INFO, detail, stamp)),
+        }
+    }
+
     /// With the setting `punctual_expiry`, checks that an operation has met no overdue key.
     pub(super) fn check_punctual(
         &self,
@@ -71,6 +102,12 @@ impl Oracles {
         let replies =
             self.replies.as_ref().filter(|_| PUNCTUAL_EXPIRY.get(&self.tuning) == Some(1))?;
         let place = *reply.positions.first().filter(|_| !matches!(call, Call::Scan { .. }))?;
+        // A transaction across groups names an entry for each of its shards, in order.
+        let nth = replies
+            .stores_of(call, place.group)
+            .range(..replies.store_of(call.key(), place.group))
+            .count();
+        let place = reply.positions.get(nth).copied().unwrap_or(place);
         let id = replies.store_of(call.key(), place.group);
         let store = replies.stores().get(&id)?;
         let ttl = store.reference.ttl_at(call.key(), store.point(place)?)?;

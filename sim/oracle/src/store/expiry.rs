@@ -130,7 +130,9 @@ impl ExpiryBounds {
         let gives_ttl = |op: &TxnOp| {
             matches!(
                 op.kind,
-                OpKind::Set { ttl: Ttl::Millis(_), .. } | OpKind::Touch(Ttl::Millis(_))
+                OpKind::Set { ttl: Ttl::Millis(_), .. }
+                    | OpKind::Touch(Ttl::Millis(_))
+                    | OpKind::CopyPrevious
             )
         };
         if matches!(call, Call::Txn(txn) if txn.ops.iter().any(gives_ttl)) {
@@ -149,9 +151,14 @@ impl ExpiryBounds {
     pub fn executed(&mut self, now: Time, point: (StoreId, StorePoint), call: &Call) {
         let invoked = self.open.iter().find(|(_, open, _)| open == call).map(|(.., at)| *at);
         if let Some(invoked) = invoked.or(self.first_restore) {
-            self.began.insert(point, invoked);
-            self.started.insert(point, now);
+            self.began_at(invoked, now, point);
         }
+    }
+
+    /// Records that an entry executes an operation which had begun by this time.
+    pub fn began_at(&mut self, began: Time, now: Time, point: (StoreId, StorePoint)) {
+        self.began.insert(point, began);
+        self.started.insert(point, now);
     }
 
     /// Records that some key of a store has a time to live after an operation.

@@ -1,6 +1,7 @@
 //! The checks of a key/value store. They compare its replies with a reference store that applies
 //! the committed logs.
 
+pub(crate) mod atomic_commit;
 pub(crate) mod expiry;
 mod reference_changes;
 pub(crate) mod reference_map;

@@ -73,6 +73,8 @@ pub struct ReferenceMap {
     /// The keys that have a time to live now.
     expiring: BTreeMap<Key, TimeToLive>,
     clock: Past<u64>,
+    /// The keys that transactions have locked now. They do not expire.
+    pub locked: BTreeSet<Key>,
     pub changes: ReferenceChanges,
     /// The size of the current keys and values.
     bytes: u64,
@@ -132,36 +134,28 @@ impl ReferenceMap {
 
     /// Executes a transaction. If it is read-only, `at` may be in the past.
     pub fn transact(&mut self, at: StorePoint, txn: &Txn) -> TxnReply {
-        let revision = |key| self.stored(key, at).map_or(0, |stored| stored.revision);
-        if txn.guards.iter().any(|guard| revision(&guard.key) != guard.revision) {
-            return TxnReply::Aborted;
+        transact(&mut [(self, at)], |_| 0, txn)
+    }
+
+    /// Ends the lock on a key. The key expires now if only its lock has kept it.
+    pub fn unlock(&mut self, at: StorePoint, key: &Key) {
+        self.locked.remove(key);
+        if self.ttl_at(key, at).is_some_and(|ttl| ttl.deadline == Some(self.clock() + 1)) {
+            self.change(at, key, KeyEffect::Expire);
         }
-        let (clear, mut results) = (cleared_store(txn), Vec::with_capacity(txn.ops.len()));
-        let mut context = OpContext { clears: clear.is_some(), ..OpContext::default() };
-        let mut skipped = 0;
-        for op in &txn.ops {
-            context.is_skipped = skipped > 0;
-            context.previous = context.previous.filter(|key| self.stored(key, at).is_some());
-            let (result, effect) = evaluate(op, self.describe(&op.key, at), context);
-            context.returned += result.value.as_ref().map_or(0, Bytes::len);
-            context.previous = Some(&op.key);
-            skipped = match (skipped, result.status, &op.kind) {
-                (0, OpStatus::ConditionFailed, OpKind::Require { next, .. }) => *next,
-                _ => u32::saturating_sub(skipped, 1),
-            };
-            if let Some(effect) = effect {
-                self.change(at, &op.key, effect);
-            }
-            results.push(result);
-        }
-        if let Some(clear) = clear {
-            let keys: Vec<Key> = self.scan(&Key::new(), at).map(|(key, _)| key.clone()).collect();
-            keys.iter().for_each(|key| self.change(at, key, KeyEffect::Delete));
-            if keys.len() as u64 > clear.listed {
-                self.changes.forget();
+    }
+
+    /// A map that has only the state at this point.
+    pub fn copy_at(&self, at: StorePoint) -> ReferenceMap {
+        let clock = Vec::from_iter(last_until(&self.clock, at).map(|clock| (at, clock)));
+        let mut copy = ReferenceMap { clock, ..ReferenceMap::default() };
+        for (key, past) in &self.keys {
+            if let Some(stored) = last_until(past, at).flatten() {
+                let stored = copy.with_value(stored, self.value(stored).to_vec());
+                copy.store(at, key, Some(stored));
             }
         }
-        TxnReply::Committed(results)
+        copy
     }
 
     /// Applies a tick that is later than all operations. Returns the keys that expire, or `None` if
@@ -175,6 +169,10 @@ impl ReferenceMap {
             .partition(|(_, ttl)| ttl.deadline.is_some_and(|deadline| deadline <= tick.to));
         // The sort is stable, so equal deadlines stay in the order of their keys.
         due.sort_by_key(|(_, ttl)| ttl.deadline);
+        for (key, ttl) in Vec::from_iter(due.extract_if(.., |(key, _)| self.locked.contains(key))) {
+            let ttl = Some(TimeToLive { deadline: Some(tick.to + 1), ..ttl });
+            self.store(at, &key, self.stored(&key, at).map(|old| StoredKey { ttl, ..old }));
+        }
         due.iter().for_each(|(key, _)| self.change(at, key, KeyEffect::Expire));
         rest.retain(|(_, ttl)| ttl.deadline.is_none());
         for (key, ttl) in rest {
@@ -331,6 +329,60 @@ impl ReferenceMap {
             self.keys.range(prefix.clone()..).take_while(move |(key, _)| key.starts_with(prefix));
         within.filter_map(move |(key, past)| Some((key, self.value(last_until(past, at)??))))
     }
+}
+
+/// Executes a transaction on several maps, each at its own point. `position_of` finds the map of a
+/// key.
+pub fn transact(
+    maps: &mut [(&mut ReferenceMap, StorePoint)],
+    position_of: impl Fn(&Key) -> usize,
+    txn: &Txn,
+) -> TxnReply {
+    let stored = |maps: &[(&mut ReferenceMap, StorePoint)], key: &Key| {
+        let (map, at) = &maps[position_of(key)];
+        map.stored(key, *at)
+    };
+    if txn.guards.iter().any(|it| stored(maps, &it.key).map_or(0, |it| it.revision) != it.revision)
+    {
+        return TxnReply::Aborted;
+    }
+    let (clear, mut results) = (cleared_store(txn), Vec::with_capacity(txn.ops.len()));
+    let mut context = OpContext { clears: clear.is_some(), ..OpContext::default() };
+    let mut skipped = 0;
+    for op in &txn.ops {
+        context.is_skipped = skipped > 0;
+        context.previous = context.previous.filter(|key| stored(maps, key).is_some());
+        let (map, at) = &maps[position_of(&op.key)];
+        let (result, mut effect) = evaluate(op, map.describe(&op.key, *at), context);
+        context.returned += result.value.as_ref().map_or(0, Bytes::len);
+        context.previous = Some(&op.key);
+        skipped = match (skipped, result.status, &op.kind) {
+            (0, OpStatus::ConditionFailed, OpKind::Require { next, .. }) => *next,
+            _ => u32::saturating_sub(skipped, 1),
+        };
+        if let Some(KeyEffect::Copy(source)) = &effect
+            && position_of(source) != position_of(&op.key)
+        {
+            let (map, at) = &maps[position_of(source)];
+            effect = map.saved_key(source, *at).map(|it| KeyEffect::Put {
+                value: it.value,
+                flags: Some(it.flags),
+                ttl: it.ttl_millis.map_or(Ttl::Never, Ttl::Millis),
+            });
+        }
+        let (map, at) = &mut maps[position_of(&op.key)];
+        effect.into_iter().for_each(|effect| map.change(*at, &op.key, effect));
+        results.push(result);
+    }
+    if let Some(clear) = clear {
+        let (map, at) = &mut maps[0];
+        let keys: Vec<Key> = map.scan(&Key::new(), *at).map(|(key, _)| key.clone()).collect();
+        keys.iter().for_each(|key| map.change(*at, key, KeyEffect::Delete));
+        if keys.len() as u64 > clear.listed {
+            map.changes.forget();
+        }
+    }
+    TxnReply::Committed(results)
 }
 
 #[cfg(test)]

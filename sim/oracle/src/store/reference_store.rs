@@ -3,7 +3,7 @@
 //! it.
 
 use super::reference_map::{ReferenceMap, StorePoint};
-use history::{Call, Reply};
+use history::{At, Call, Reply};
 use kvapi::TxnReply;
 use labrpc::{Index, ShardChange};
 use sim_model::system::kv::LogPosition;
@@ -52,8 +52,14 @@ pub struct Store {
     tenures: Vec<Tenure>,
     /// The content.
     pub reference: ReferenceMap,
-    /// The size of each client session with its last reply, in bytes. Includes evicted sessions.
-    sessions: BTreeMap<u64, u64>,
+    /// The number of the event and the point of each write, in order.
+    pub writes: Vec<(u64, StorePoint)>,
+    /// The last sequence number of each client session, and its size with its last reply in bytes.
+    /// Includes evicted sessions.
+    sessions: BTreeMap<u64, (u64, u64)>,
+    /// The bytes of the parts that the store has prepared, and the number of its verdicts.
+    pub held_bytes: u64,
+    pub verdicts: u64,
     /// The number of operations with a receipt.
     pub receipts: u64,
 }
@@ -132,33 +138,42 @@ impl Store {
         self.tenures.iter().rposition(owns).map(|tenure| StorePoint { tenure, index })
     }
 
-    /// Records that a session begins its next request.
-    pub fn forget_reply(&mut self, session: u64) {
-        self.sessions.entry(session).and_modify(|size| *size = PER_SESSION);
+    /// Records that a session has a request with this number. A later one replaces its last reply.
+    pub fn forget_reply(&mut self, session: u64, seq: u64) {
+        let (last, size) = self.sessions.entry(session).or_insert((seq, PER_SESSION));
+        // The number of an operation with a receipt says nothing about its order.
+        if seq > *last || seq == u64::MAX {
+            (*last, *size) = (seq, PER_SESSION);
+        }
     }
 
-    /// Executes an operation of a client session, and adds its result to the last reply.
-    pub fn execute(&mut self, at: StorePoint, session: u64, call: &Call) -> Option<Reply> {
-        let reply = self.reference.execute(at, call);
-        let results = match &reply {
+    /// Executes an operation, at the event at which the first server does.
+    pub fn execute(&mut self, at: StorePoint, event: At, call: &Call) -> Option<Reply> {
+        self.writes.push((event.nth, at));
+        self.reference.execute(at, call)
+    }
+
+    /// Adds a result to the last reply of a session.
+    pub fn count_reply(&mut self, session: u64, reply: Option<&Reply>) {
+        let results = match reply {
             Some(Reply::Txn(TxnReply::Committed(results))) => results.len() as u64,
             _ => 0,
         };
-        let size = reply.as_ref().map_or(0, value_bytes) as u64 + results * PER_RESULT;
-        *self.sessions.entry(session).or_insert(PER_SESSION) += size;
-        reply
+        let size = reply.map_or(0, value_bytes) as u64 + results * PER_RESULT;
+        self.sessions.entry(session).or_insert((0, PER_SESSION)).1 += size;
     }
 
     /// The maximum size in bytes that the store can have now. The check does not know which
     /// sessions the service has evicted, so it counts the largest ones.
     pub fn bytes(&self, limits: StoreLimits) -> u64 {
-        let mut sessions: Vec<u64> = self.sessions.values().copied().collect();
+        let mut sessions: Vec<u64> = self.sessions.values().map(|(_, size)| *size).collect();
         sessions.sort_unstable_by(|one, other| other.cmp(one));
         let sessions = sessions.iter().take(limits.sessions).sum::<u64>();
         let changes = self.reference.changes.kept_bytes(limits.change_bytes);
         let revisions = PER_STORE + self.reference.key_count() * PER_KEY_REVISIONS;
         let revisions = if limits.has_revisions { revisions } else { 0 };
-        revisions + self.reference.bytes() + changes + sessions + self.receipts * PER_RECEIPT
+        let records = (self.receipts + self.verdicts) * PER_RECEIPT + self.held_bytes;
+        revisions + self.reference.bytes() + changes + sessions + records
     }
 
     /// The group that owns the store now, and the number of earlier owners.
@@ -201,9 +216,8 @@ mod tests {
     #[test]
     fn evicted_sessions_take_no_space() {
         let mut store = Store::new(StoreId::Group(2));
-        let at = store.current_point(place(2, 9)).expect("the group owns its store");
         for session in 1..=5 {
-            store.execute(at, session, &Call::Delete { key: "k".into() });
+            store.count_reply(session, None);
         }
         let bytes = |sessions| {
             store.bytes(StoreLimits { sessions, change_bytes: 0, has_revisions: true }) - PER_STORE

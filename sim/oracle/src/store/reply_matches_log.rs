@@ -19,6 +19,10 @@
 //! from the group that owned the shard at the entry that the reply names. So this check covers all
 //! groups together.
 
+mod spanning;
+
+use self::spanning::ExecutedPart;
+use super::atomic_commit::AtomicCommit;
 use super::reference_map::{ReferenceMap, StorePoint, TimeToLive};
 use super::reference_store::{Store, StoreId, StoreLimits, value_bytes};
 use super::storage_bounds::StorageBounds;
@@ -75,6 +79,8 @@ struct Executed {
 struct Frontier {
     logs: BTreeMap<u32, Index>,
     stores: BTreeMap<StoreId, StorePoint>,
+    /// [`AtomicCommit::last_commit`] when an operation was invoked.
+    last_commit: u64,
 }
 
 impl Frontier {
@@ -118,6 +124,12 @@ pub struct ReplyMatchesLog {
     invoked: BTreeMap<u32, Frontier>,
     /// How many bytes each group has to store, if shards move.
     pub storage: StorageBounds,
+    pub commits: AtomicCommit,
+    parts: BTreeMap<(LogPosition, StoreId), ExecutedPart>,
+    /// The last batch that has stopped before one of its transactions.
+    stopped_at: Option<LogPosition>,
+    /// Whether the keys of a transaction may be in several shards.
+    pub spans_shards: bool,
 }
 
 impl ReplyMatchesLog {
@@ -136,6 +148,10 @@ impl ReplyMatchesLog {
             invoked,
             batched,
             storage,
+            commits: AtomicCommit::default(),
+            parts: BTreeMap::new(),
+            stopped_at: None,
+            spans_shards: false,
         }
     }
 
@@ -195,10 +211,10 @@ impl ReplyMatchesLog {
         &self.stores
     }
 
-    /// The store on which the entry at `place` executed an operation, and the point of the entry.
-    pub fn point_of_write(&self, place: LogPosition) -> Option<(StoreId, StorePoint)> {
-        let executed = self.executed.get(&place)?.first()?;
-        Some((self.store_of(executed.call.key(), place.group), executed.at?))
+    /// The stores that the entry at `place` has just written for an operation, with its points.
+    pub fn points_of_write(&self, place: LogPosition, call: &Call) -> Vec<(StoreId, StorePoint)> {
+        let points = self.current_points(place, call).filter(|_| self.stopped_at != Some(place));
+        points.into_iter().flatten().map(|(id, (_, at))| (id, at)).collect()
     }
 
     /// The writes that were executed, but whose replies no client has received.
@@ -222,13 +238,14 @@ impl ReplyMatchesLog {
         self.executed_at.contains_key(&(group, *id))
     }
 
-    /// Whether the group owns the shard of this operation after the entry at `place`. A
-    /// transaction on the keys of several shards has no shard: every group must refuse it.
+    /// Whether the group must serve this operation after the entry at `place`: it owns the shard of
+    /// the first key, and no lock is in the way.
     pub fn owns_shard_of(&self, place: LogPosition, call: &Call) -> bool {
         let id = self.store_of(call.key(), place.group);
-        matches!(id, StoreId::Shard(_))
-            && !call.spans_shards(&self.shard_of)
-            && self.stores.get(&id).is_some_and(|store| store.point(place).is_some())
+        let StoreId::Shard(shard) = id else { return false };
+        let at = self.stores.get(&id).and_then(|store| store.point(place));
+        (self.spans_shards || !call.spans_shards(&self.shard_of))
+            && at.is_some_and(|at| !self.commits.was_blocked(shard, at, call))
     }
 
     /// Records that a group executes an operation. Fails if the operation was executed before. Call
@@ -252,13 +269,34 @@ impl ReplyMatchesLog {
             // A batch ends when its reply is full.
             return Ok(());
         }
+        // The store of the first key has the session.
+        let home = earlier.first().map_or(id, |it| self.store_of(it.call.key(), place.group));
         let is_first = earlier.is_empty();
-        let store = self.store(id);
-        if is_first {
-            store.forget_reply(by[0]);
+        self.store(home).forget_reply(by[0], by[1]);
+        let at = self.store(id).current_point(place);
+        let points = self.current_points(place, call);
+        let unlocked = self.check_unlocked(place, call);
+        // A batch also ends before a transaction that the group cannot execute now.
+        let is_elsewhere = points.is_none() && (at.is_some() || !is_first);
+        if self.stopped_at == Some(place)
+            || call.txn().is_some() && (unlocked.is_err() || is_elsewhere)
+        {
+            self.stopped_at = Some(place);
+            self.resized(place, home);
+            return Ok(());
         }
-        let at = store.current_point(place);
-        let reply = at.and_then(|at| store.execute(at, by[0], call));
+        unlocked?;
+        let reply = match (points, call) {
+            (Some(points), Call::Txn(txn)) if points.len() > 1 => {
+                points
+                    .iter()
+                    .for_each(|(id, (_, at))| self.store(*id).writes.push((event.nth, *at)));
+                Some(Reply::Txn(self.transact(&points, txn)))
+            }
+            _ => at.and_then(|at| self.store(id).execute(at, event, call)),
+        };
+        let store = self.store(home);
+        store.count_reply(by[0], reply.as_ref());
         store.receipts += u64::from(*has_receipt);
         let call = call.clone();
         let executed = Executed { call, event, at, reply, acknowledged: false };
@@ -274,7 +312,8 @@ impl ReplyMatchesLog {
 
     /// Records that a client invokes an operation.
     pub fn invoked(&mut self, client: u32) {
-        self.invoked.insert(client, self.frontier.clone());
+        let last_commit = self.commits.last_commit;
+        self.invoked.insert(client, Frontier { last_commit, ..self.frontier.clone() });
         self.batched.remove(&client);
     }
 
@@ -297,27 +336,22 @@ impl ReplyMatchesLog {
         if matches!(call, Call::Scan { .. }) {
             return self.check_scan(client, call, reply, positions, &invoked);
         }
+        let is_write = !call.is_read() || self.batched.contains_key(&client);
+        let has_entry =
+            is_write && matches!(positions[..], [it] if self.executed.contains_key(&it));
+        if let (Call::Txn(txn), Reply::Txn(reply), false) = (call, reply, has_entry) {
+            return self.check_without_entry(client, (call, txn), (reply, positions), &invoked);
+        }
         let &[place] = &positions[..] else {
             return Err("a reply does not name the log entry that it comes from".into());
         };
-        if !call.is_read() || self.batched.contains_key(&client) {
+        if is_write {
             return self.check_write(client, call, reply, place, &invoked);
         }
         let key = call.key();
         let id = self.store_of(key, place.group);
         let at = self.read_point(client, id, place, &invoked)?;
-        if let Call::Txn(txn) = call {
-            let expected = Reply::Txn(self.store(id).reference.transact(at, txn));
-            if *reply != expected {
-                let place = self.name(place);
-                return Err(format!(
-                    "client {client} received {reply:?}, but the state after {place} gives \
-                     {expected:?}"
-                ));
-            }
-            self.frontier.advance(place, id, at);
-            return Ok(());
-        }
+        self.check_visible(client, (id, at), key, &invoked)?;
         let (value, version) = self.store(id).reference.get(key, at);
         let Reply::Value { value: read, version: read_version } = reply else {
             return Err(wrong_kind(client, call));
@@ -431,8 +465,7 @@ impl ReplyMatchesLog {
         let mut expected = expected.into_iter();
         let same = items.iter().all(|(key, value, _)| expected.next() == Some((key, value)));
         if !same || *more != expected.next().is_some() {
-            let places: Vec<String> = places.iter().map(|place| self.name(*place)).collect();
-            let places = places.join(", ");
+            let places = self.names(places);
             return Err(format!(
                 "client {client} scanned a page that does not match the state after {places}"
             ));
@@ -476,7 +509,10 @@ impl ReplyMatchesLog {
                 executed.reply
             ));
         }
-        self.frontier.advance(place, id, at);
+        for id in self.stores_of(call, place.group) {
+            let at = self.store(id).point(place).unwrap_or(at);
+            self.frontier.advance(place, id, at);
+        }
         Ok(())
     }
 }

@@ -15,7 +15,7 @@ use sim_model::plan::{
 const SEEDS: u32 = 500_000;
 
 /// The choices of one seed, and the random numbers of one client.
-pub(super) struct TxnLoad {
+pub(crate) struct TxnLoad {
     rng: Rng,
     /// The share of the operations that are replaced, in parts per million.
     share: u32,
@@ -24,6 +24,8 @@ pub(super) struct TxnLoad {
     /// Half of the new operations use this key, so that clients contend even among many keys.
     hot_key: String,
     via: Option<ClientProtocol>,
+    /// Unless this is empty, each operation of a transaction uses the shard of one of these keys.
+    spread: Vec<String>,
 }
 
 /// For some seeds, replaces operations of the plan's clients. The choices have their own random
@@ -43,7 +45,8 @@ pub fn add_transactions(builder: &PlanBuilder, plan: &mut Plan) {
         let mut rng = builder.separate_rng(&format!("transactions of client {number}"));
         let via =
             *rng.pick(&[None, None, Some(ClientProtocol::Redis), Some(ClientProtocol::Memcached)]);
-        let mut load = TxnLoad { rng, share, expiring, hot_key: hot_key.clone(), via };
+        let mut load =
+            TxnLoad { rng, share, expiring, hot_key: hot_key.clone(), via, spread: Vec::new() };
         load.replace(&mut client.ops, number);
     }
     plan.sampled.push(format!(
@@ -73,7 +76,7 @@ pub fn add_long_clock_jumps(builder: &PlanBuilder, plan: &mut Plan, duration: Si
 }
 
 /// A key, and a text and a counter in the same shard.
-pub(super) fn keys_beside(key: &str) -> [String; 3] {
+pub(crate) fn keys_beside(key: &str) -> [String; 3] {
     [key.into(), format!("{{{key}}}.text"), format!("{{{key}}}.count")]
 }
 
@@ -100,10 +103,34 @@ fn compared_keys(txn: &PlannedTxn) -> Vec<&str> {
 impl TxnLoad {
     /// A load that only draws single operations for a protocol.
     pub(super) fn of_commands(rng: Rng, expiring: u32, via: ClientProtocol) -> TxnLoad {
-        TxnLoad { rng, share: 0, expiring, hot_key: String::new(), via: Some(via) }
+        TxnLoad {
+            rng,
+            share: 0,
+            expiring,
+            hot_key: String::new(),
+            via: Some(via),
+            spread: Vec::new(),
+        }
     }
 
-    fn replace(&mut self, ops: &mut [Op], client: u32) {
+    /// A load whose transactions use the shards of all these keys.
+    pub(crate) fn across(
+        rng: Rng,
+        keys: &[String],
+        expiring: u32,
+        via: Option<ClientProtocol>,
+    ) -> TxnLoad {
+        TxnLoad {
+            rng,
+            share: 800_000,
+            expiring,
+            hot_key: keys[0].clone(),
+            via,
+            spread: keys.into(),
+        }
+    }
+
+    pub(crate) fn replace(&mut self, ops: &mut [Op], client: u32) {
         // A transaction that waits for the read of the keys that it compares.
         let mut next = None;
         for (nth, op) in ops.iter_mut().enumerate() {
@@ -136,12 +163,30 @@ impl TxnLoad {
 
     /// `label` makes the values unique.
     fn txn(&mut self, key: &str, label: &str) -> PlannedTxn {
+        if !self.spread.is_empty() {
+            return self.txn_across(label);
+        }
         let keys = keys_beside(key);
         let count = *self.rng.pick(&[1, 1, 1, 1, 1, 1, 2, 2, 3]);
         let ops = (0..count).map(|nth| self.op(&keys, format!("{label}.{nth};"))).collect();
         let is_guarded = self.rng.chance(if count > 1 { 500_000 } else { 30_000 });
         let guards = keys.into_iter().filter(|_| is_guarded && self.rng.chance(500_000)).collect();
         PlannedTxn { guards, ops, via: self.via }
+    }
+
+    fn txn_across(&mut self, label: &str) -> PlannedTxn {
+        let mut txn = PlannedTxn { guards: Vec::new(), ops: Vec::new(), via: self.via };
+        let only_reads = self.rng.chance(300_000);
+        let guarded = if self.rng.chance(300_000) { 600_000 } else { 0 };
+        for nth in 0..self.rng.in_range(2..=4) {
+            let keys = keys_beside(self.rng.pick(&self.spread));
+            let op = self.op(&keys, format!("{label}.{nth};"));
+            txn.guards.extend(self.rng.chance(guarded).then(|| op.key.clone()));
+            txn.ops.push(if only_reads { PlannedOp::get(&op.key) } else { op });
+        }
+        txn.guards.sort();
+        txn.guards.dedup();
+        txn
     }
 
     pub(super) fn op(&mut self, keys: &[String; 3], value: String) -> PlannedOp {

@@ -11,6 +11,7 @@ pub(crate) mod operations;
 pub(crate) mod scale;
 pub(crate) mod store;
 pub(crate) mod store_targeted;
+pub(crate) mod transactions;
 pub(crate) mod two_groups;
 
 pub use scale::{MOVES_AT, one_move, throughput};

@@ -1,6 +1,7 @@
 //! The swarm in which operators run the procedures of a sharded cluster: under faults, two at once,
 //! interrupted and repeated. Each seed tells one story.
 
+use super::transactions::add_transactions_across_shards;
 use crate::kv::load::{Load, Mix};
 use crate::raft::membership::enable_requirements;
 use labrpc::sim::{DurationRange, SimDuration};
@@ -79,6 +80,7 @@ fn swarm(builder: &mut PlanBuilder) -> Plan {
         reused_number(&mut stage);
         return plan;
     };
+    add_transactions_across_shards(stage.builder, stage.plan, DURATION);
     stage.add_faults();
     tell(&mut stage);
     let mut rng = stage.builder.separate_rng("disaster");

@@ -22,6 +22,7 @@ use crate::kv::pipeline_load::add_pipelines;
 use crate::kv::transaction_load::{add_long_clock_jumps, add_transactions};
 use crate::nemesis::{self, AppliesTo, Nemesis};
 use crate::raft::membership;
+use crate::shard::transactions::add_transactions_across_shards;
 use labrpc::settings;
 use labrpc::sim::{DiskConditions, DurationRange, NetConditions, SimDuration};
 use sim_model::kit::Requirement;
@@ -165,6 +166,7 @@ fn shards(builder: &mut PlanBuilder) -> Plan {
         format!("a controller and {} groups, {} shards", plan.groups - 1, plan.knobs.shards);
     summarize(&mut plan, summary);
     add_store_clients(builder, &mut plan, 1);
+    add_transactions_across_shards(builder, &mut plan, FAULT_DURATION);
     limit_sessions(builder, &mut plan);
     choose_engines(builder, &mut plan);
     enable_what_nodes_enable(builder, &mut plan);

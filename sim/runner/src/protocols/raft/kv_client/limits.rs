@@ -3,7 +3,7 @@
 use history::{Call, MAX_BATCH_BYTES, MAX_KEY, MAX_VALUE, charged_bytes, keys_of, written_bytes};
 
 /// Describes how an operation exceeds a limit. `None`: it does not. `shard_of` returns the shard of
-/// a key, if the store has shards.
+/// a key, if a transaction must stay within one shard.
 pub(super) fn excess(call: &Call, shard_of: impl Fn(&[u8]) -> Option<u32>) -> Option<String> {
     let key = |key: &[u8]| too_large("key", key.len(), MAX_KEY);
     let value = |value: &[u8]| too_large("value", value.len(), MAX_VALUE);

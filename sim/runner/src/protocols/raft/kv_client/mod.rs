@@ -266,7 +266,10 @@ impl Worker {
     /// `kvapi`.
     fn excess(&self, call: &Call) -> Option<String> {
         let is_claimed = self.client.shared.options.capabilities.transactions;
-        if is_claimed { limits::excess(call, |key| self.shard_of(key)) } else { None }
+        let kv = self.client.shared.system.as_kv();
+        let is_confined = kv.is_some_and(|kv| !kv.has_transactions_across_shards());
+        limits::excess(call, |key| self.shard_of(key).filter(|_| is_confined))
+            .filter(|_| is_claimed)
     }
 
     /// A service that claims to have transactions and watchers must not call them unsupported.

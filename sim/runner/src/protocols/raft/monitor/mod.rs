@@ -377,7 +377,7 @@ impl RaftMonitor {
     ) {
         // If the states differ, the events may differ too. Then `state-digest` names the cause.
         self.learn(stamp, group, &Fact::StateDigest { node, index, digest });
-        let events = self.shards.take_unattributed(node);
+        let mut events = self.shards.take_unattributed(node);
         // A restored snapshot does not repeat the events of its last entry.
         if command.is_some() || !events.is_empty() {
             let place = group.log_position(index);
@@ -390,6 +390,9 @@ impl RaftMonitor {
             if let Some(ages) = &mut self.ages {
                 ages.first_applied(stamp.at, group.log_position(index).group, index);
             }
+            let is_step = |event: &mut Event| matches!(event, Event::TransactionPart { .. });
+            let steps = Vec::from_iter(events.extract_if(.., is_step));
+            self.parts_stepped(stamp, (group, index), &steps, command.map(|(it, _)| &it[..]));
             for event in events {
                 self.marks.shard_event_reported(&event);
                 if let Event::Shard { shard, config, change, .. } = &event {

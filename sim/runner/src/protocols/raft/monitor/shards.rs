@@ -31,7 +31,7 @@ impl ShardTracker {
     #[inline(always)]
     pub fn emitted(&mut self, node: NodeId, event: &Event) -> Result<(), String> {
         match event {
-            Event::ConfigAdopted { .. } | Event::Shard { .. } => {
+            Event::ConfigAdopted { .. } | Event::Shard { .. } | Event::TransactionPart { .. } => {
                 self.unattributed[node.slot()].push(event.clone());
                 Ok(())
             }

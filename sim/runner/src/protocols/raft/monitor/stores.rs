@@ -2,8 +2,8 @@
 
 use super::RaftMonitor;
 use history::Call;
-use labrpc::Index;
 use labrpc::sim::EventTime;
+use labrpc::{Event, Index};
 use sim_model::system::kv::LogPosition;
 use sim_oracle::GroupIndex;
 
@@ -36,6 +36,22 @@ impl RaftMonitor {
         }
     }
 
+    pub(super) fn parts_stepped(
+        &mut self,
+        stamp: EventTime,
+        (group, index): (GroupIndex, Index),
+        steps: &[Event],
+        command: Option<&[u8]>,
+    ) {
+        let Some(kv) = self.ledger.system.as_kv().filter(|_| !steps.is_empty()) else { return };
+        let parts = kv.decode_parts(group.log_position(index).group, command.unwrap_or_default());
+        for step in steps {
+            let violation =
+                self.oracles.part_stepped(stamp, (group, index), (step, &parts), &mut self.marks);
+            self.ledger.violate_if(violation);
+        }
+    }
+
     pub(super) fn service_refused(
         &mut self,
         stamp: EventTime,
@@ -49,7 +65,7 @@ impl RaftMonitor {
         let call = if is_query {
             kv.decode_query(number, request)
         } else {
-            kv.decode_calls(number, request).pop().map(|entry| entry.call)
+            kv.decode_calls(number, request).into_iter().next().map(|entry| entry.call)
         };
         let violation = match call {
             // A scan reads several shards. The report does not say which of them the server refused

@@ -1,0 +1,81 @@
+//! Transactions across shards in the swarms: further clients that contend for a few keys.
+
+use crate::kv::load::{Load, Mix};
+use crate::kv::transaction_load::{TxnLoad, keys_beside};
+use labrpc::sim::SimDuration;
+use labrpc::{Rng, settings};
+use sim_model::PlannedCall;
+use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::small_limits::size_between;
+use sim_model::plan::{ClientProtocol, KvOp, Op, Plan, PlannedCommand};
+
+/// The share of the seeds that have such clients, in parts per million.
+const SEEDS: u32 = 600_000;
+const OPS: u32 = 40;
+/// The operations of a wave follow each other without a pause.
+const WAVE: u32 = 5;
+
+/// For most seeds, adds clients that are active for about this long. The choices have their own
+/// random numbers, so all other choices of a seed stay the same.
+pub(crate) fn add_transactions_across_shards(
+    builder: &mut PlanBuilder,
+    plan: &mut Plan,
+    duration: SimDuration,
+) {
+    let mut rng = builder.separate_rng("transactions across shards");
+    if !builder.has_transactions_across_shards || !rng.chance(SEEDS) {
+        return;
+    }
+    // These keys are also those of the other clients.
+    let keys = Vec::from_iter((0..rng.in_range(2..=4)).map(|nth| format!("k{nth}")));
+    let expiring = *rng.pick(&[0, 0, 200_000, 600_000]);
+    let pause = SimDuration(duration.0 * 2 * WAVE / OPS);
+    let load = Load {
+        keys: keys.len() as u64,
+        mix: Mix::ALL,
+        pause,
+        wave: WAVE,
+        ..Load::of(rng.in_range(2..=3) as u32, OPS)
+    };
+    let own = builder.separate_rng("load across shards");
+    let outer = std::mem::replace(&mut builder.rng, own);
+    let mut clients = load.clients(builder, plan.clients.len() + 1);
+    builder.rng = outer;
+    for (client, number) in clients.iter_mut().zip(plan.clients.len() as u32 + 1..) {
+        let via = *rng.pick(&[None, None, Some(ClientProtocol::Redis)]);
+        let own = builder.separate_rng(&format!("transactions of client {number}"));
+        TxnLoad::across(own, &keys, expiring, via).replace(&mut client.ops, number);
+        for (nth, op) in client.ops.iter_mut().enumerate() {
+            if let Op::Kv { op: op @ KvOp::Txn(_), .. } = op
+                && rng.chance(120_000)
+            {
+                *op = dependent(&mut rng, &keys, format!("d{number}.{nth};")).to_op();
+            }
+        }
+    }
+    plan.clients.extend(clients);
+    if rng.chance(400_000) {
+        plan.set(settings::STALLED_COORDINATORS.name, size_between(&mut rng, 10_000, 100_000));
+    }
+    plan.sampled
+        .push(format!("clients with transactions across the shards of {} keys", keys.len()));
+}
+
+/// Commands in which one key depends on another.
+fn dependent(rng: &mut Rng, keys: &[String], value: String) -> PlannedCall {
+    let mut key = || {
+        let beside = keys_beside(rng.pick(keys));
+        rng.pick(&beside[..2]).clone()
+    };
+    let [one, other, third] = [key(), key(), key()];
+    let rename = |from, to, nx| PlannedCommand::Rename { from, to, nx };
+    PlannedCall::Redis(match rng.below(4) {
+        0 => vec![PlannedCommand::MsetNx { keys: [one, other], value }],
+        1 => vec![rename(one, other.clone(), false), rename(other, third, rng.chance(500_000))],
+        2 => vec![
+            PlannedCommand::Set { key: one.clone(), value, equal: true },
+            rename(one, other, true),
+        ],
+        _ => vec![rename(one, other, false)],
+    })
+}
