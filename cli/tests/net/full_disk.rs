@@ -194,7 +194,11 @@ fn a_cluster_without_room_for_a_snapshot_is_saved_and_starts_despite_a_leftover(
     let reply = first_line(redis + 1, "SET a b\r\n");
     assert!(reply.starts_with("-OOM command not executed"), "{reply}");
     assert!(names_full_disk(&reply), "{reply}");
-    assert_eq!(first_line(redis + 1, "DEL k1\r\n"), ":1\r\n");
+    let mut pipeline = TcpStream::connect(("127.0.0.1", redis + 1)).unwrap();
+    pipeline.write_all(b"EXISTS k1\r\nSET a b\r\nDEL k1\r\nEXISTS a k1\r\n").unwrap();
+    let replies = BufReader::new(pipeline).lines().take(4).map(Result::unwrap);
+    let codes = replies.map(|reply| reply.split(' ').next().unwrap().to_owned());
+    assert_eq!(Vec::from_iter(codes), [":1", "-OOM", ":1", ":0"]);
     let reply = first_line(memcached + 1, "set a 0 0 1\r\nb\r\n");
     assert!(reply.starts_with("SERVER_ERROR out of memory storing object"), "{reply}");
     assert!(names_full_disk(&reply), "{reply}");
