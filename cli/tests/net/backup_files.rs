@@ -74,6 +74,32 @@ fn a_backup_knows_the_disk_of_a_node_that_has_just_started() {
     assert_eq!(neighbor.map(|(name, _)| name).as_deref(), Some("g1-1"));
 }
 
+/// One client writes a round number to each key in turn. So at any instant, the numbers fall at
+/// most once along the keys, and only by one.
+#[test]
+fn a_backup_is_a_state_that_the_cluster_had() {
+    let mut sandbox = Sandbox::new("backup-instant");
+    let up = sandbox.start_cluster(&args("cluster up --dir data --groups 2 --replicas 1"), "up");
+    sandbox.run_script(
+        r#"rounds() { for ((n = 1; ; n++)); do printf "put key%d $n\n" {0..7} || break; done; }
+        rounds | shardlab kv shell --dir data > /dev/null & writer=$!
+        until shardlab kv get key7 --dir data; do :; done
+        for n in 1 2 3 4; do shardlab cluster backup saved-$n --dir data; done
+        kill $writer"#,
+    );
+    sandbox.stop(up, "-TERM");
+    sandbox.start_cluster(&args("cluster up --dir copy --groups 1 --replicas 1"), "copy-up");
+    let config = server::ClusterConfig::load(&sandbox.root.join("copy/cluster.toml")).unwrap();
+    let endpoint = &config.find("m1").unwrap().address;
+    for n in 1..=4 {
+        sandbox.run_ok(&args(&format!("cluster restore saved-{n} --force --endpoint {endpoint}")));
+        let listed = sandbox.run_ok(&args("kv scan --dir copy"));
+        let round = |line: &str| line.split_once('\t').unwrap().1.parse::<u64>().unwrap();
+        let rounds = Vec::from_iter(listed.lines().map(round));
+        assert!(rounds.is_sorted_by(|a, b| a >= b) && rounds[0] - rounds[7] <= 1, "{rounds:?}");
+    }
+}
+
 #[test]
 fn the_backup_of_a_ring_follows_links_and_fits_into_pipelines() {
     let mut sandbox = Sandbox::new("ring-backup-pipes");

@@ -1,9 +1,8 @@
 //! Backups of a running cluster, and their restoration into another one.
 //!
-//! A backup has each shard as it was at one instant after the backup began. Transactions stay
-//! within a shard, so it has each of them completely or not at all. It keeps keys, values, flags
-//! and the ends of times to live. Versions, revisions and sessions start again in the restored
-//! cluster.
+//! A backup has all shards as they were at one instant after the backup began, and each transaction
+//! completely or not at all. It keeps keys, values, flags and the ends of times to live. Versions,
+//! revisions and sessions start again in the restored cluster.
 
 pub(crate) mod file;
 pub(crate) mod neighbors;

@@ -83,7 +83,7 @@ enum ClusterCommand {
     Replace(ReplaceArgs),
     /// Back up all keys to a file while the cluster keeps serving requests.
     ///
-    /// Each shard is saved as a consistent snapshot, taken at some point after the command started.
+    /// The backup has all keys as they were at a single instant after the command started.
     Backup(backup::BackupArgs),
     /// Restore a backup into a new cluster on this machine, or into an existing empty cluster.
     ///

@@ -1,5 +1,6 @@
 //! The load: clients that read and write a few keys of every shard. All written values are unique.
 
+use super::bank::Job;
 use super::plan::{ROUND, SHARDS};
 use super::shared_keys::{self, ClientInterface};
 use super::text_client::{TextClient, TextProtocol};
@@ -218,6 +219,7 @@ pub enum ClientKind {
     Reader,
     /// Like a busy client, but on the keys that all interfaces share.
     Sharing(ClientInterface),
+    Bank(Job),
 }
 
 /// Counts the progress of a client and tells it when to stop.
@@ -240,9 +242,18 @@ impl Progress {
     /// The number of further operations that prove progress.
     pub fn required(&self) -> usize {
         match self.kind {
+            ClientKind::Bank(Job::Backup) => 1,
             ClientKind::Busy | ClientKind::Sharing(_) => 20,
-            ClientKind::Reader => 3,
+            ClientKind::Reader | ClientKind::Bank(_) => 3,
         }
+    }
+
+    pub fn count(&self) {
+        self.done.fetch_add(1, Relaxed);
+    }
+
+    pub fn is_stopped(&self) -> bool {
+        self.stop.load(Relaxed)
     }
 
     pub fn stop(&self) {
@@ -270,7 +281,7 @@ pub async fn run_client(
     let mut client = RecordingClient::new(cluster, &recorder);
     let mut words = (1..).map(|nth| Bytes::from(format!("{number}.{nth} ")));
     let mut known = BTreeMap::new();
-    while !progress.stop.load(Relaxed) {
+    while !progress.is_stopped() {
         let key = rng.pick(&keys(round(&recorder))).clone();
         let (call, pause) = match progress.kind {
             ClientKind::Busy => (
@@ -282,6 +293,7 @@ pub async fn run_client(
                 let call = shared_keys::draw(&mut rng, interface, round(&recorder), word);
                 (call, rng.duration_between(Duration::ZERO, MAX_PAUSE))
             }
+            ClientKind::Bank(_) => unreachable!("the bank runs its own clients"),
             ClientKind::Reader => (
                 Call::Get { key: key.clone() },
                 rng.duration_between(READER_PAUSE.0, READER_PAUSE.1),
@@ -290,7 +302,7 @@ pub async fn run_client(
         let counts = progress.kind == ClientKind::Reader || !call.is_read();
         let result = client.call(call.clone()).await;
         if counts && result.is_ok() {
-            progress.done.fetch_add(1, Relaxed);
+            progress.count();
         }
         remember(&mut known, call, result, interface.is_like_http());
         tokio::time::sleep(pause).await;

@@ -7,11 +7,13 @@
 //! * `load`: the clients and their operations;
 //! * `shared_keys`: the operations on the keys that clients of all interfaces share;
 //! * `text_client`: clients for the protocols of Redis and memcached;
+//! * `bank`: transactions across groups, and backups;
 //! * `expiry_check`: checks that no key expires early;
 //! * `append_check`: checks that every acknowledged append is present once;
 //! * `run`: a complete test.
 
 mod append_check;
+mod bank;
 mod expiry_check;
 mod extended;
 pub mod links;

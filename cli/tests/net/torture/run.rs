@@ -1,5 +1,6 @@
 //! Runs a cluster under load and faults, and checks the recorded history.
 
+use super::bank::{self, Bank};
 use super::links::Links;
 use super::load::{
     ClientKind, ClusterBackend, Endpoints, Progress, TOKEN, client_options, is_log, keys, round,
@@ -13,6 +14,7 @@ use super::text_client::{TextClient, TextProtocol};
 use super::{append_check, expiry_check};
 use crate::recorder::{Recorder, RecordingClient, find_violation};
 use crate::sandbox::{Sandbox, TIMEOUT, text};
+use futures::future::OptionFuture;
 use server::client::{Client, ClientError};
 use server::{
     ClusterConfig, Engine, NodeConfig, NodeRole, ServiceStatus, Status, StorageConfig, processes,
@@ -155,9 +157,16 @@ async fn faults_and_load(root: &Path, torture: &Torture, recorder: &Recorder) ->
             ))
         })
         .collect();
-    wait_for_progress(&progress, "before the faults").await;
+    // A planted bug can lose accounts.
+    let bank = match torture.bug {
+        None => Some(Bank::open(&client, &endpoints.native, torture.seed, root).await),
+        Some(_) => None,
+    };
+    let everyone = [&progress[..], bank.as_ref().map_or(&[], |it| &it.progress)].concat();
+    wait_for_progress(&everyone, "before the faults").await;
     nemesis.execute(generate(torture.seed, torture.length, torture.links)).await;
-    wait_for_progress(&progress, "after the faults").await;
+    wait_for_progress(&everyone, "after the faults").await;
+    let backups = OptionFuture::from(bank.map(Bank::close)).await;
     if let Some(disk) = &torture.small_disk {
         nemesis.crowd_disk(disk).await;
         wait_for_progress(&progress, "after the disk was nearly full").await;
@@ -174,7 +183,8 @@ async fn faults_and_load(root: &Path, torture: &Torture, recorder: &Recorder) ->
     println!("completed writes, or reads of readers: {done:?}");
     read_all(&endpoints.native, recorder).await;
     wait_until("all shards are settled", async || is_settled(&client).await.then_some(())).await;
-    if torture.bug.is_none() {
+    if let Some(backups) = backups {
+        bank::audit_backups(&client, &backups).await;
         flush_and_crash(&client, endpoints, &mut nemesis.nodes).await;
     }
     client.close().await;
