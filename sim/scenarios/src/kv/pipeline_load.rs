@@ -75,7 +75,8 @@ impl PipelineLoad<'_> {
             (ClientProtocol::Memcached, _) => {
                 (0..count).map(|_| self.memcached_command()).collect()
             }
-            (_, 0..4) => (0..count).map(|_| self.command()).collect(),
+            (_, 0) => self.read_back(count),
+            (_, 1..4) => (0..count).map(|_| self.command()).collect(),
             (_, 4..8) => (0..count / 2).flat_map(|_| self.transaction()).collect(),
             _ => vec![self.command(), self.scan(), self.command()],
         }
@@ -110,6 +111,12 @@ impl PipelineLoad<'_> {
 
     fn single(&mut self, elsewhere: u32) -> PipelineStep {
         PipelineStep::Op(self.op(elsewhere))
+    }
+
+    /// Changes keys of one shard and then reads them, so that the order within a batch matters.
+    fn read_back(&mut self, count: u64) -> Vec<PipelineStep> {
+        let read = PipelineStep::Mget(keys_beside(&self.home).into());
+        (0..count).map(|_| self.single(0)).chain([read]).collect()
     }
 
     fn memcached_command(&mut self) -> PipelineStep {
