@@ -1,6 +1,8 @@
 //! Groups, the shard controller and clerks in a simulated cluster, without plans or an oracle. Each
 //! test shows one property.
 
+mod transactions;
+
 use crate::world::controller::{Master, masters, servers_of};
 use crate::world::{Cluster, Parts, Service, delay_replies_and_drop_appends, lossy_replies, run};
 use labrpc::sim::{NetConditions, SimCommand, SimDuration, SimHandle};

@@ -26,7 +26,7 @@ fn owner_of_all_shards() -> Group {
 }
 
 #[test]
-fn a_batch_with_keys_of_two_shards_is_refused_even_if_the_group_owns_both() {
+fn a_batch_with_keys_of_two_shards_is_refused_until_the_group_is_upgraded() {
     let mut group = owner_of_all_shards();
     let digest = group.state.digest();
     let guards = vec![KeyGuard { key: key(1).into(), revision: 0 }];
@@ -36,6 +36,9 @@ fn a_batch_with_keys_of_two_shards_is_refused_even_if_the_group_owns_both() {
         assert_eq!(outcome, ApplyOutcome::Refused(GroupReply::CrossShard));
     }
     assert_eq!(group.state.digest(), digest);
+    group.apply(&GroupCommand::Upgrade);
+    group.apply_once(1, 1, &GroupCommand::Client(KvCommand::Batch(vec![set(0), set(1)])));
+    assert_eq!(group.state.clocks().len(), 2, "one entry has written to both shards");
 }
 
 #[test]

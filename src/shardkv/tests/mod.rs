@@ -4,3 +4,4 @@
 mod expiry;
 mod machine;
 mod random_migration;
+mod transactions;

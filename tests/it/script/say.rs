@@ -188,6 +188,7 @@ fn other_event(event: &Event) -> Option<String> {
         | Event::ShardConfigRefused { .. }
         | Event::Shard { .. }
         | Event::ShardMissing { .. }
+        | Event::TransactionPart { .. }
         | Event::RepairStarted { .. }
         | Event::LogLost { .. }
         | Event::Repaired { .. }
