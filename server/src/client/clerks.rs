@@ -2,17 +2,17 @@
 //!
 //! A clerk opens a session before its first write, and uses it for all its writes. A shard that has
 //! too many sessions evicts some, even if their clerks still write. Therefore reads have
-//! separate clerks, which never open a session: only concurrent writes need further sessions.
+//! separate clerks. These open a session only to lock keys of several groups that keep changing.
 
 use shardlab::shardkv::Clerk;
 use shardlab::shardmaster::{GroupId, ShardConfig, ShardId, shard_of};
 use std::ops::{Deref, DerefMut};
-use std::sync::{Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 /// Default number of idle clerks to keep for writes. Each has a session in every shard that it has
 /// written to.
 const DEFAULT_MAX_IDLE_WRITERS: usize = 16;
-/// Number of idle clerks to keep for reads. They cost only memory.
+/// Number of idle clerks to keep for reads. Most cost only memory.
 const MAX_IDLE_READERS: usize = 1_024;
 
 /// The kind of operation that a clerk is for.
@@ -35,14 +35,14 @@ struct Idle {
     readers: Vec<Box<Clerk>>,
     writers: Vec<Box<Clerk>>,
     /// The latest configuration that any of the clerks knew when it became idle.
-    config: Option<ShardConfig>,
+    config: Option<Arc<ShardConfig>>,
 }
 
 impl Idle {
     fn learn_from(&mut self, clerk: &Clerk) {
         let known = self.config.as_ref().map(|config| config.num);
         if let Some(config) = clerk.config().filter(|config| Some(config.num) > known) {
-            self.config = Some(config.clone());
+            self.config = Some(Arc::new(config.clone()));
         }
     }
 }
@@ -70,6 +70,11 @@ impl Clerks {
     /// Notes the configuration of a clerk that never becomes idle.
     pub fn learn_from(&self, clerk: &Clerk) {
         self.lock().learn_from(clerk);
+    }
+
+    /// The latest configuration that any clerk has seen.
+    pub fn config(&self) -> Option<Arc<ShardConfig>> {
+        self.lock().config.clone()
     }
 
     /// The shard of a key and its owner in the latest known configuration.

@@ -79,6 +79,12 @@ impl CommandReader {
         }
     }
 
+    /// Takes the next key of the current retrieval command, if there is one.
+    pub(super) fn next_key(&mut self) -> Option<KeyCommand> {
+        let ExpectedInput::Keys(keys) = &mut self.expected else { return None };
+        keys.next()
+    }
+
     /// Forgets the remaining keys of a retrieval command, and its end.
     pub(super) fn skip_keys(&mut self) {
         debug_assert!(matches!(self.expected, ExpectedInput::Keys(_)));
