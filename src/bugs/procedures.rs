@@ -43,7 +43,7 @@ crate::bug_macros::bugs! {
         difficulty: (Medium, because "a gateway must lose a group that clients reach"),
         rule: "this program: a client is told only what is true",
     }
-    /// A watch continues with the changes that its client has kept, even if they begin later.
+    /// A watch shares the requests of its client's other watches, even if it is behind them.
     SharedWatchIgnoresGap = "shared-watch-ignores-gap" {
         suite: "shardkv",
         layer: Shards,

@@ -1,40 +1,35 @@
 //! Follows the changes of the keys with a prefix.
 //!
-//! A watch asks each shard for the changes after the last revision that it has seen. The changes
-//! are replicated state, and move with their shard. So it does not matter which server answers, and
-//! a repeated request neither loses nor doubles a change.
+//! The [followers](super::followers) of a client ask each shard for the changes after the last
+//! revision that they have seen. The changes are replicated state, and move with their shard. So it
+//! does not matter which server answers, and a retry neither loses nor doubles a change.
 
 use super::access::{ClusterError, ClusterProcedures};
 use super::cursor::{WatchCursor, WatchEvent};
+use super::follower_table::WatchId;
+use super::followers::{ChangeSource, LANES, ShardFollowers};
 use super::incarnation::Incarnation;
-use super::shared_changes::{SharedChanges, WatcherSeat};
 use crate::bugs::bug;
-use crate::rsm::Failure;
-use crate::shardkv::Clerk;
 use crate::shardmaster::{ShardId, shard_of};
 use bytes::Bytes;
+use futures::FutureExt;
 use futures::future::{BoxFuture, Either, select, try_join_all};
-use futures::stream::{self, BoxStream, SelectAll, StreamExt};
-use kvapi::{ChangePage, KeyChange};
-use labrpc::{Env, Time};
-use std::collections::{BTreeMap, VecDeque};
+use kvapi::ChangePage;
+use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
-/// A watch has at most this many requests in progress, and holds at most this many pages.
-const MAX_POLLERS: usize = 16;
-/// The pause between two requests to a shard that changes.
-const MIN_PAUSE: Duration = Duration::from_millis(10);
-/// While a shard does not change, the pause doubles up to this limit.
-const MAX_PAUSE: Duration = Duration::from_millis(200);
-/// A shard may be silent this much longer for each other shard of its poller.
+/// A watch that starts has at most this many requests in progress.
+const START_REQUESTS: usize = 16;
+/// A shard may be silent this much longer for each other shard of its lane.
 const TURN: Duration = Duration::from_millis(250);
-/// After this time without an answer, the next one may come from a successor of the cluster.
-const SILENCE: Duration = Duration::from_secs(2);
+/// While progress is overdue, a stream checks this often whether all shards have answered.
+const PROGRESS_RECHECK: Duration = Duration::from_millis(200);
 
 /// Why a watch cannot start or continue.
-#[derive(Debug, thiserror::Error)]
+#[derive(Clone, Debug, thiserror::Error)]
 pub enum FeedError {
     #[error("{shard} no longer has its changes up to revision {oldest}")]
     Compacted { shard: ShardId, oldest: u64 },
@@ -50,7 +45,7 @@ pub trait WatchedCluster: Send + Sync {
     fn refresh_controller(&self);
 
     /// The same value for all watches of a client.
-    fn shared_changes(&self) -> &SharedChanges;
+    fn followers(&self) -> &ShardFollowers;
 
     /// Whether another cluster answers at the addresses of this one.
     fn has_successor(&self, own: Incarnation) -> BoxFuture<'_, bool>;
@@ -61,7 +56,7 @@ pub trait WatchedCluster: Send + Sync {
 pub struct WatchPace {
     /// Without changes, a watcher gets its cursor this often.
     pub progress: Duration,
-    /// The stream fails when it has waited this long for an answer from a shard.
+    /// The stream fails when a shard has not answered for this long.
     pub silence: Duration,
 }
 
@@ -72,56 +67,13 @@ pub enum FeedItem {
     Progress,
 }
 
-/// A running watch. It sends requests only while a caller waits for it.
+/// A running watch. It has no task and sends no request: the followers of its client queue its
+/// changes, and wake it only for those.
 pub struct ChangeFeed {
-    env: Env,
-    cursor: WatchCursor,
-    /// The page whose changes are being reported.
-    page: Option<ShardChanges>,
-    /// For each watched shard.
-    contacts: BTreeMap<ShardId, ShardContact>,
-    /// The total time spent waiting for shards. A slow watcher does not make a shard look silent.
-    waited: Duration,
-    pollers: SelectAll<BoxStream<'static, Result<ShardChanges, FeedError>>>,
-}
-
-/// What a watch has last heard from a shard.
-#[derive(Default)]
-struct ShardContact {
-    /// The watcher has all changes that were acknowledged before this time.
-    complete_at: Time,
-    /// [`ChangeFeed::waited`] at the last answer.
-    heard_after: Duration,
-}
-
-/// The matching changes of a shard up to a revision.
-struct ShardChanges {
-    shard: ShardId,
-    changes: std::vec::IntoIter<KeyChange>,
-    until: u64,
-    /// The current revision of the shard.
-    latest: u64,
-    /// When the request began.
-    asked_at: Time,
-}
-
-impl ShardChanges {
-    /// Checks the answer to a request for the changes after a revision; `None`: after the latest.
-    fn new(
-        shard: ShardId,
-        after: Option<u64>,
-        (asked_at, page): (Time, ChangePage),
-    ) -> Result<Self, FeedError> {
-        match page {
-            ChangePage::Compacted { oldest } => Err(FeedError::Compacted { shard, oldest }),
-            ChangePage::Changes { latest, .. } if Some(latest) < after => {
-                Err(FeedError::ForeignCursor)
-            }
-            ChangePage::Changes { changes, until, latest } => {
-                Ok(ShardChanges { shard, changes: changes.into_iter(), until, latest, asked_at })
-            }
-        }
-    }
+    source: ChangeSource,
+    id: WatchId,
+    /// Has the revisions of the shards that are not watched.
+    start: WatchCursor,
 }
 
 impl ChangeFeed {
@@ -129,156 +81,70 @@ impl ChangeFeed {
     /// this call that it has no further change. If a shard does not answer, the call fails, so that
     /// the watcher can continue at another node.
     pub async fn next_item(&mut self, pace: WatchPace) -> Result<FeedItem, FeedError> {
-        let start = self.env.now();
-        let shards = self.contacts.len();
-        let turns = shards.div_ceil(MAX_POLLERS) as u32 - 1;
+        let env = self.source.env.clone();
+        let tuning = env.tuning();
+        let start = env.now();
         let due = start + pace.progress;
-        let tuning = self.env.tuning();
-        let silence =
-            if bug!(in tuning, SilentShardAwaited) || bug!(in tuning, ProgressWithoutAnswer) {
-                Duration::from_secs(3_600)
-            } else {
-                pace.silence + TURN * turns
-            };
+        let turns = (self.start.revisions.len() as u32).div_ceil(LANES) - 1;
+        let silence = pace.silence + TURN * turns;
+        bug!(in tuning, SilentShardAwaited => let silence = Duration::from_secs(3_600));
         loop {
-            if let Some(event) = self.next_in_page() {
-                return Ok(FeedItem::Change(event));
-            }
-            let now = self.env.now();
-            let contacts = || self.contacts.values();
-            if now >= due
-                && (contacts().all(|it| it.complete_at >= start)
-                    || bug!(in tuning, ProgressWithoutAnswer))
-            {
-                return Ok(FeedItem::Progress);
-            }
-            let heard = contacts().map(|it| it.heard_after).min().unwrap_or(self.waited);
-            let left = (heard + silence).saturating_sub(self.waited);
-            if left.is_zero() {
+            let now = env.now();
+            // Before the look at the queue, which then has all changes that `contact` promises.
+            let contact = self.source.table().contact(self.id, now);
+            let give_up = contact.heard_at + silence;
+            if now >= give_up && !bug!(in tuning, ProgressWithoutAnswer) {
                 return Err(ClusterError::ReadTimeout.into());
             }
-            let wake = if now < due && due < now + left { due } else { now + left };
-            let timer = pin!(self.env.sleep_until(wake));
-            let page = select(self.pollers.next(), timer).await;
-            self.waited += self.env.now().since(now);
-            if let Either::Left((page, _)) = page {
-                self.page = Some(page.expect("pollers never end")?);
+            if let Some(event) = self.next().now_or_never() {
+                return event.map(FeedItem::Change);
+            }
+            let is_complete =
+                contact.complete_at >= start || bug!(in tuning, ProgressWithoutAnswer);
+            if now >= due && is_complete {
+                return Ok(FeedItem::Progress);
+            }
+            let wake = if now < due { due } else { now + PROGRESS_RECHECK };
+            let timer = pin!(env.sleep_until(if now < give_up { wake.min(give_up) } else { wake }));
+            if let Either::Left((event, _)) = select(pin!(self.next()), timer).await {
+                return event.map(FeedItem::Change);
             }
         }
     }
 
     /// The position after the last reported change. It also advances past changes of other keys.
-    pub fn cursor(&self) -> &WatchCursor {
-        &self.cursor
+    pub fn cursor(&self) -> WatchCursor {
+        let mut cursor = self.start.clone();
+        for (shard, revision) in self.source.table().positions(self.id) {
+            cursor.revisions[shard.0 as usize] = revision;
+        }
+        cursor
     }
 
     /// Waits for the next change, also while a shard has no leader or moves. The changes of one
     /// shard come in the order of its log. No change is lost if the caller cancels this call.
     pub async fn next(&mut self) -> Result<WatchEvent, FeedError> {
-        loop {
-            if let Some(event) = self.next_in_page() {
-                return Ok(event);
-            }
-            self.page = Some(self.pollers.next().await.expect("pollers never end")?);
-        }
+        let taken = poll_fn(|context| {
+            let taken = self.source.table().take(self.id, context.waker());
+            taken.transpose().map_or(Poll::Pending, Poll::Ready)
+        });
+        let (shard, change) = taken.await?;
+        self.join_follower(shard);
+        Ok(WatchEvent { change: Arc::unwrap_or_clone(change), cursor: self.cursor() })
     }
 
-    fn next_in_page(&mut self) -> Option<WatchEvent> {
-        let page = self.page.as_mut()?;
-        let contact = self.contacts.entry(page.shard).or_default();
-        contact.heard_after = self.waited;
-        let revision = &mut self.cursor.revisions[page.shard.0 as usize];
-        if let Some(change) = page.changes.next() {
-            *revision = change.revision;
-            return Some(WatchEvent { change, cursor: self.cursor.clone() });
+    fn join_follower(&self, shard: ShardId) {
+        let env = &self.source.env;
+        let created = self.source.table().join(self.id, shard, env.now(), &env.tuning());
+        if let Some(follower) = created {
+            self.source.start(follower);
         }
-        *revision = page.until;
-        if page.until >= page.latest {
-            contact.complete_at = page.asked_at;
-        }
-        self.page = None;
-        None
     }
 }
 
-/// Asks some shards for their changes, one shard after another.
-struct ShardPoller {
-    env: Env,
-    clerk: Clerk,
-    cluster: Arc<dyn WatchedCluster>,
-    seat: Arc<WatcherSeat>,
-    prefix: Bytes,
-    /// Each shard with the revision up to which it is read. The first shard is asked next.
-    positions: VecDeque<(ShardId, u64)>,
-    /// The number of requests since the last pause or full page.
-    requests: usize,
-    pause: Duration,
-    incarnation: Incarnation,
-    /// When the cluster has last answered, or was last found to have no successor.
-    confirmed_at: Time,
-}
-
-impl ShardPoller {
-    async fn next_page(&mut self) -> Result<ShardChanges, FeedError> {
-        loop {
-            if self.requests == self.positions.len() {
-                self.env.sleep(self.pause).await;
-                self.requests = 0;
-                self.pause = (self.pause * 2).min(MAX_PAUSE);
-            }
-            self.requests += 1;
-            self.positions.rotate_left(1);
-            let (shard, after) = self.positions.back_mut().expect("a poller has a shard");
-            let began = self.env.now();
-            let shared = self.seat.changes((*shard, *after), &self.prefix, self.pause / 2).await;
-            let is_shared = matches!(&shared, Some(Ok((fetched_at, _))) if *fetched_at < began);
-            let asked_at = self.env.now();
-            let answer = match shared {
-                Some(answer) => answer,
-                None => {
-                    let answer = self.clerk.changes(*shard, self.prefix.clone(), *after).await;
-                    answer.map(|(_, page)| (asked_at, page))
-                }
-            };
-            if self.env.now().since(self.confirmed_at) > SILENCE {
-                if self.cluster.has_successor(self.incarnation).await {
-                    return Err(FeedError::ForeignCursor);
-                }
-                self.confirmed_at = self.env.now();
-            } else if answer.is_ok() {
-                self.confirmed_at = self.env.now();
-            }
-            let page = match answer {
-                Ok(page) => ShardChanges::new(*shard, Some(*after), page)?,
-                Err(failure @ Failure::ShardCountMismatch { .. }) => {
-                    return Err(ClusterError::from(failure).into());
-                }
-                Err(_) => {
-                    self.cluster.refresh_controller();
-                    continue;
-                }
-            };
-            // Changes of other keys count as well: they displace the watched ones from the shard.
-            // The watcher that has fetched them hurries, and they stay for the others.
-            if page.changes.len() > 0 || page.until > *after && !is_shared {
-                self.pause = MIN_PAUSE;
-            }
-            if page.until > *after && page.until < page.latest {
-                self.requests = 0;
-            }
-            *after = if bug!(in self.env.tuning(), WatchSkipsToLatest) {
-                page.latest
-            } else {
-                page.until
-            };
-            return Ok(page);
-        }
-    }
-
-    fn into_stream(self) -> BoxStream<'static, Result<ShardChanges, FeedError>> {
-        let pages =
-            stream::unfold(self, |mut poller| async { Some((poller.next_page().await, poller)) });
-        pages.boxed()
+impl Drop for ChangeFeed {
+    fn drop(&mut self) {
+        self.source.table().remove(self.id);
     }
 }
 
@@ -304,60 +170,53 @@ impl ClusterProcedures<'_> {
             Some(_) => vec![shard_of(&prefix, count as u32)],
             None => (0..count as u32).map(ShardId).collect(),
         };
-        let contacts = shards.iter().map(|shard| (*shard, ShardContact::default())).collect();
-        let env = self.env();
-        let masters = self.0.controller_servers();
-        let policy = self.retry_policy();
-        let seat = Arc::new(cluster.shared_changes().seat((env, masters, policy), count));
-        let parts = shards.chunks(shards.len().div_ceil(MAX_POLLERS));
-        let pollers = parts.map(|shards| {
-            self.start_poller((&cluster, &seat, incarnation), &prefix, shards, from.as_deref())
-        });
-        let pollers = try_join_all(pollers).await?;
-        let mut revisions = from.unwrap_or_else(|| vec![0; count]);
-        for (shard, revision) in pollers.iter().flat_map(|poller| &poller.positions) {
-            revisions[shard.0 as usize] = *revision;
-        }
-        let pollers = pollers.into_iter().map(ShardPoller::into_stream).collect();
-        Ok(ChangeFeed {
+        let parts = shards.chunks(shards.len().div_ceil(START_REQUESTS));
+        let parts = parts.map(|shards| self.first_revisions(&prefix, shards, from.as_deref()));
+        let revisions = try_join_all(parts).await?.concat();
+        let source = ChangeSource {
             env: self.env(),
-            cursor: WatchCursor { incarnation, revisions },
-            page: None,
-            contacts,
-            waited: Duration::ZERO,
-            pollers,
-        })
+            masters: self.0.controller_servers(),
+            retry_policy: self.retry_policy(),
+            cluster,
+            incarnation,
+        };
+        let id = source.table().add(prefix, &revisions);
+        let start = WatchCursor { incarnation, revisions: from.unwrap_or_else(|| vec![0; count]) };
+        let feed = ChangeFeed { source, id, start };
+        shards.into_iter().for_each(|shard| feed.join_follower(shard));
+        Ok(feed)
     }
 
-    /// Asks each shard once, to learn its revision or to check the revision in `from`.
-    async fn start_poller(
+    /// The revisions after which a watch starts. Asks each shard once, to learn its revision or to
+    /// check the one in `from`.
+    async fn first_revisions(
         &self,
-        (cluster, seat, incarnation): (&Arc<dyn WatchedCluster>, &Arc<WatcherSeat>, Incarnation),
         prefix: &Bytes,
         shards: &[ShardId],
         from: Option<&[u64]>,
-    ) -> Result<ShardPoller, FeedError> {
-        let mut positions = VecDeque::new();
+    ) -> Result<Vec<(ShardId, u64)>, FeedError> {
+        let mut revisions = Vec::new();
         let mut clerk = self.clerk();
         for &shard in shards {
             let after = from.map(|from| from[shard.0 as usize]);
             let page = match clerk.changes(shard, prefix.clone(), after.unwrap_or(u64::MAX)).await {
-                Ok((_, page)) => ShardChanges::new(shard, after, (Time::ZERO, page))?,
+                Ok((_, page)) => page,
                 Err(failure) => return Err(self.read_error(failure).await.into()),
             };
-            positions.push_back((shard, after.unwrap_or(page.latest)));
+            let revision = match page {
+                ChangePage::Compacted { oldest } => {
+                    return Err(FeedError::Compacted { shard, oldest });
+                }
+                ChangePage::Changes { latest, .. } if Some(latest) < after => {
+                    return Err(FeedError::ForeignCursor);
+                }
+                // A watch that has missed nothing needs no follower of its own to catch up.
+                ChangePage::Changes { changes, until, .. } => {
+                    after.filter(|_| !changes.is_empty()).unwrap_or(until)
+                }
+            };
+            revisions.push((shard, revision));
         }
-        Ok(ShardPoller {
-            env: self.env(),
-            clerk,
-            cluster: cluster.clone(),
-            seat: seat.clone(),
-            prefix: prefix.clone(),
-            positions,
-            requests: 0,
-            pause: MIN_PAUSE,
-            incarnation,
-            confirmed_at: self.env().now(),
-        })
+        Ok(revisions)
     }
 }

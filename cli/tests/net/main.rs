@@ -17,6 +17,7 @@ mod hosts;
 mod http;
 mod http_client;
 mod http_semantics;
+mod idle_watches;
 mod inspect;
 mod load_test;
 mod lost_majority;

@@ -199,6 +199,14 @@ impl Sandbox {
         fs::read_to_string(self.root.join(name)).unwrap_or_default()
     }
 
+    /// A size from `/proc/PID/status`, such as `VmHWM`, for a node of the cluster in `data`.
+    pub fn memory_bytes(&self, node: &str, field: &str) -> u64 {
+        let pid = self.read(&format!("data/{node}/pid"));
+        let status = self.read(&format!("/proc/{}/status", pid.trim()));
+        let (_, rest) = status.split_once(&format!("{field}:")).unwrap();
+        rest.split_whitespace().next().unwrap().parse::<u64>().unwrap() << 10
+    }
+
     /// Sends a signal to a background command and waits until it exits.
     pub fn stop(&mut self, child: usize, signal: &str) -> ExitStatus {
         let pid = self.children[child].id().to_string();

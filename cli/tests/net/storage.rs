@@ -161,9 +161,7 @@ fn a_node_that_switches_to_the_disk_engine_does_not_load_its_snapshot() {
     });
     sandbox.stop(up, "-TERM");
     sandbox.start_cluster(&args("cluster up --memory 64MiB --dir data"), "up");
-    let status = sandbox.read(&format!("/proc/{}/status", sandbox.read("data/g1-1/pid").trim()));
-    let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB"));
-    let kilobytes: u64 = peak.unwrap().trim().parse().unwrap();
+    let kilobytes = sandbox.memory_bytes("g1-1", "VmHWM") >> 10;
     assert!(kilobytes < 140 << 10, "the node has used {kilobytes} kB");
     assert_eq!(run(&sandbox, "kv scan --dir data").lines().count(), 1_500);
 }

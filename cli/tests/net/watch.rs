@@ -102,7 +102,7 @@ fn a_watch_reports_exactly_the_writes_of_each_key_or_says_that_it_cannot() {
     let client = runtime.block_on(Client::connect(&endpoints, options)).unwrap();
     runtime.block_on(client.put("w/before", "no watch reports this")).unwrap();
 
-    let start = runtime.block_on(client.watch("w/", None)).unwrap().cursor().clone();
+    let start = runtime.block_on(client.watch("w/", None)).unwrap().cursor();
     let command = format!("kv watch w/ --json --limit {WRITES} --timeout 60s --dir data");
     let printer = cluster.sandbox.spawn(&args(&command), "printed");
     let mut curl = Command::new("curl");

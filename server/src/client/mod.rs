@@ -52,7 +52,7 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use labrpc::net::{FIRST_CLIENT, Host, HostConfig, Secret, StartError, Tls, TlsFiles, probe};
 use labrpc::{Env, NodeId};
 use shardlab::kvraft;
-use shardlab::operations::{ClusterError, SharedChanges};
+use shardlab::operations::{ClusterError, ShardFollowers};
 use shardlab::rsm::{Failure, RetryPolicy, SharedServers, TooLarge};
 use shardlab::shardmaster::{self, ConfigNum, GroupId, Refusal, ShardConfig, ShardId};
 use std::collections::BTreeMap;
@@ -184,7 +184,7 @@ pub struct Client {
     cluster: u64,
     retry_policy: RetryPolicy,
     clerks: Clerks,
-    changes: SharedChanges,
+    followers: ShardFollowers,
     /// For the client of a node's gateways: the peers that do not answer the pings of that node.
     silent: Arc<Mutex<Vec<NodeId>>>,
     recent_disks: disks::RecentDiskReports,
@@ -286,7 +286,7 @@ impl Client {
             cluster,
             retry_policy: RetryPolicy { deadline: options.timeout, ..RetryPolicy::default() },
             clerks: Clerks::default(),
-            changes: SharedChanges::default(),
+            followers: ShardFollowers::default(),
             silent: Arc::default(),
             recent_disks: Default::default(),
             incarnation: OnceLock::new(),

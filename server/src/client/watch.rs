@@ -7,7 +7,7 @@ use crate::cluster::registry::Registry;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use shardlab::operations::{
-    ChangeFeed, FeedError, FeedItem, SharedChanges, WatchPace, WatchedCluster,
+    ChangeFeed, FeedError, FeedItem, ShardFollowers, WatchPace, WatchedCluster,
 };
 pub use shardlab::operations::{InvalidCursor, WatchCursor, WatchEvent};
 use shardlab::rsm::SharedServers;
@@ -32,13 +32,13 @@ pub enum WatchError {
     Client(#[from] ClientError),
 }
 
-/// The result of [`Client::watch`]. It sends requests only during [`Watch::next`], and needs its
-/// client to stay open.
+/// The result of [`Client::watch`]. It needs its client to stay open. The watches of a client
+/// share their requests, and fetch a limited number of changes ahead of [`Watch::next`].
 pub struct Watch(ChangeFeed);
 
 impl Watch {
     /// The position after the last reported change. It also advances past changes of other keys.
-    pub fn cursor(&self) -> &WatchCursor {
+    pub fn cursor(&self) -> WatchCursor {
         self.0.cursor()
     }
 
@@ -72,7 +72,7 @@ impl From<FeedError> for WatchError {
 struct RegisteredCluster {
     registry: Registry,
     masters: SharedServers,
-    changes: SharedChanges,
+    followers: ShardFollowers,
     /// `None` in a gateway, which ends with its cluster.
     options: Option<ClientOptions>,
 }
@@ -82,8 +82,8 @@ impl WatchedCluster for RegisteredCluster {
         self.masters.set(&self.registry.with_role(NodeRole::Controller));
     }
 
-    fn shared_changes(&self) -> &SharedChanges {
-        &self.changes
+    fn followers(&self) -> &ShardFollowers {
+        &self.followers
     }
 
     fn has_successor(&self, own: Incarnation) -> BoxFuture<'_, bool> {
@@ -112,7 +112,7 @@ impl Client {
         let cluster = Arc::new(RegisteredCluster {
             registry,
             masters,
-            changes: self.changes.clone(),
+            followers: self.followers.clone(),
             options: self.options.clone(),
         });
         Ok(Watch(self.procedures().watch(cluster, prefix.into(), from).await?))

@@ -3,8 +3,8 @@
 use super::access::LabCluster;
 use crate::operations::access::ClusterProcedures;
 use crate::operations::cursor::WatchCursor;
+use crate::operations::followers::ShardFollowers;
 use crate::operations::incarnation::Incarnation;
-use crate::operations::shared_changes::SharedChanges;
 use crate::operations::watch::{FeedError, FeedItem, WatchPace, WatchedCluster};
 use futures::FutureExt;
 use futures::future::{BoxFuture, Either, join_all, select};
@@ -21,12 +21,12 @@ const RECONNECT_PAUSE: Duration = Duration::from_millis(200);
 
 /// The clerks of a run know all servers of the controller, and no cluster follows.
 #[derive(Default)]
-struct OnlyCluster(SharedChanges);
+struct OnlyCluster(ShardFollowers);
 
 impl WatchedCluster for OnlyCluster {
     fn refresh_controller(&self) {}
 
-    fn shared_changes(&self) -> &SharedChanges {
+    fn followers(&self) -> &ShardFollowers {
         &self.0
     }
 
@@ -76,7 +76,7 @@ impl LabCluster {
                     if last_event.is_some() {
                         report(WatcherStep::Failed("the connection is lost".into()));
                     }
-                    cursor = last_event.or(Some(feed.cursor().clone()));
+                    cursor = last_event.or(Some(feed.cursor()));
                 }
                 Err(FeedError::Compacted { .. }) => return,
                 Err(_) => {}

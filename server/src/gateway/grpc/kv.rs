@@ -103,11 +103,11 @@ pub async fn watch(
 ) -> Result<BoxStream<'static, Result<WatchResponse, Status>>, Problem> {
     let from = (!cursor.is_empty()).then_some(&*cursor);
     let (watch, seat) = seats.open(context, prefix, from).await?;
-    let first = progress(watch.cursor());
+    let first = progress(&watch.cursor());
     let later = stream::try_unfold((watch, seat), |(mut watch, seat)| async move {
         let response = match watch.next_item(WATCH_PACE).await.map_err(Problem::from)? {
             FeedItem::Change(event) => change(event),
-            FeedItem::Progress => progress(watch.cursor()),
+            FeedItem::Progress => progress(&watch.cursor()),
         };
         Ok(Some((response, (watch, seat))))
     });

@@ -1,7 +1,7 @@
 //! The changes of keys as server-sent events, `/v1/watch/PREFIX`.
 //!
-//! The node reads further changes only when the connection is ready for more. So a slow watcher
-//! falls behind, but takes no more memory.
+//! A stream takes a change only when the connection is ready for more. So a slow watcher falls
+//! behind, but takes limited memory.
 
 use super::limits::MAX_WATCHERS;
 use super::problem::{HandlerResult, Problem, json_line};
@@ -89,7 +89,7 @@ async fn start(
     let remaining = remaining.map_err(|_| Problem::invalid("use a number as `limit`"))?;
     let prefix = prefix.unwrap_or_default();
     let (watch, seat) = seats.open(&context, prefix, from.as_deref()).await?;
-    let first = progress(watch.cursor());
+    let first = progress(&watch.cursor());
     let later = stream::unfold(HttpWatcher { watch, remaining, _seat: seat }, HttpWatcher::next);
     let events = stream::once(ready(first)).chain(later).map(Ok::<String, Infallible>);
     let events = events.take_until(async move { stopping.changed().await });
@@ -121,9 +121,9 @@ impl HttpWatcher {
                     WatchError::Client(ClientError::ReadTimeout) => "unavailable",
                     _ => "failed",
                 };
-                event_text(self.watch.cursor(), name, &json!({ "detail": error.to_string() }))
+                event_text(&self.watch.cursor(), name, &json!({ "detail": error.to_string() }))
             }
-            Ok(FeedItem::Progress) => progress(self.watch.cursor()),
+            Ok(FeedItem::Progress) => progress(&self.watch.cursor()),
         };
         Some((event, self))
     }
