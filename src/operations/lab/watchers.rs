@@ -10,7 +10,7 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, Either, join_all, select};
 use kvapi::ChangeKind;
 use labrpc::Time;
-use sim_model::{ClusterStep, WATCH_PROGRESS, WatcherStep};
+use sim_model::{ClusterStep, WATCH_BOUND, WATCH_PROGRESS, WatcherStep};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -65,7 +65,9 @@ impl LabCluster {
                         let has_failed = item.is_err();
                         if let Ok(FeedItem::Change(event)) = &item {
                             events += 1;
-                            let is_lost = nth.is_multiple_of(2) && events == 3 * nth;
+                            // Only a stream that lasts long shows that a change is missing.
+                            let is_early = self.0.env.now() + WATCH_BOUND + WATCH_PROGRESS < end;
+                            let is_lost = nth.is_multiple_of(2) && events == 3 * nth && is_early;
                             last_event = is_lost.then(|| event.cursor.clone());
                         }
                         report(step_of(item));
