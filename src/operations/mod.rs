@@ -8,6 +8,7 @@ mod access;
 mod backup;
 mod contents;
 mod cursor;
+mod cut;
 mod follower_table;
 mod followers;
 mod handover;
