@@ -16,12 +16,20 @@ crate::bug_macros::bugs! {
         difficulty: (Medium, because "a watcher must lag by more than a page"),
         rule: "a watcher receives each change once",
     }
-    /// A scan merges the pages of all shards, even after the last key of a page that ended at its
+    /// A scan merges the pages of all groups, even after the last key of a page that ended at its
     /// limit of bytes.
     ShortPageMerged = "short-page-merged" {
         suite: "shardkv",
         layer: Shards,
-        difficulty: (Medium, because "the bytes of one shard must fill its page"),
+        difficulty: (Medium, because "the bytes of one group must fill its page"),
+        rule: "a page of a scan has no gap",
+    }
+    /// When a group has filled a page, it forgets the further keys of the shard that gave the last
+    /// one.
+    FullListingDropsShard = "full-listing-drops-shard" {
+        suite: "shardkv",
+        layer: Shards,
+        difficulty: (Medium, because "the key after a full page must be in the shard of its last"),
         rule: "a page of a scan has no gap",
     }
     /// Anti-entropy leaves out the first child when it descends into a range with many keys.

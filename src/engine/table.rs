@@ -2,7 +2,7 @@
 //! other rows in a view.
 
 use super::types::{Batch, Malformed, TableId};
-use super::view::{ReadView, merge};
+use super::view::{ReadView, merge, merge_keys};
 use super::write_buffer::WriteBuffer;
 use bytes::Bytes;
 use std::borrow::Cow;
@@ -133,6 +133,14 @@ impl<V: RowValue> Table<V> {
             rows.map_while(|(key, value)| Some((key, Cow::Owned(decode(view, &value)?))))
         });
         merge(buffered, stored.into_iter().flatten())
+    }
+
+    /// The keys of [`Table::range`], without the cost of reading their values.
+    pub fn keys(&self, from: Bound<Bytes>) -> impl Iterator<Item = Bytes> {
+        let buffered = self.buffer.starting_at(from.clone());
+        let buffered = buffered.map(|(key, value)| (key.clone(), value.as_ref()));
+        let stored = self.view.as_ref().map(|view| view.keys(self.id, from));
+        merge_keys(buffered, stored.into_iter().flatten())
     }
 }
 

@@ -13,10 +13,18 @@ const ROW_OVERHEAD: u64 = 224;
 /// Keys with their values, in order.
 pub type Rows<'a> = Box<dyn Iterator<Item = (Bytes, Bytes)> + 'a>;
 
+/// Keys in order.
+pub type RowKeys<'a> = Box<dyn Iterator<Item = Bytes> + 'a>;
+
 /// The rows behind a view. After a failure, a source reports it to its [`Health`] and omits rows.
 pub trait RowSource: Send + Sync {
     fn get(&self, table: TableId, key: &[u8]) -> Option<Bytes>;
     fn range(&self, table: TableId, from: Bound<Bytes>) -> Rows<'_>;
+    /// The keys of [`RowSource::range`]. A source on a disk reads no values for them.
+    fn keys(&self, table: TableId, from: Bound<Bytes>) -> RowKeys<'_> {
+        Box::new(self.range(table, from).map(|(key, _)| key))
+    }
+
     /// All rows of a table that no damage hides. Damage is no failure here.
     fn readable(&self, table: TableId) -> Rows<'_> {
         self.range(table, Bound::Unbounded)
@@ -108,6 +116,11 @@ impl ReadView {
         }
     }
 
+    /// See [`RowSource::keys`].
+    pub(crate) fn keys(&self, table: TableId, from: Bound<Bytes>) -> impl Iterator<Item = Bytes> {
+        self.source.as_ref().map(|source| source.keys(table, from)).into_iter().flatten()
+    }
+
     /// See [`RowSource::head_part`].
     pub(crate) fn head_part(&self, range: Range<usize>) -> Option<Bytes> {
         self.source.as_ref()?.head_part(range)
@@ -168,6 +181,12 @@ impl RowSource for Uncommitted {
         Box::new(merge(changes.into_iter().flatten(), base.into_iter().flatten()))
     }
 
+    fn keys(&self, table: TableId, from: Bound<Bytes>) -> RowKeys<'_> {
+        let changes = self.batch.rows.get(&table).map(|changes| changes.range(from.clone()));
+        let base = self.base(table).map(|base| base.keys(table, from));
+        Box::new(merge_keys(changes.into_iter().flatten(), base.into_iter().flatten()))
+    }
+
     fn tables(&self) -> Vec<TableId> {
         let mut tables = self.base.tables();
         tables.retain(|table| !self.batch.dropped.contains(table));
@@ -176,6 +195,15 @@ impl RowSource for Uncommitted {
         tables.dedup();
         tables
     }
+}
+
+/// Like [`merge`], for the keys of the rows.
+pub(super) fn merge_keys<V>(
+    changes: impl Iterator<Item = (Bytes, Option<V>)>,
+    keys: impl Iterator<Item = Bytes>,
+) -> impl Iterator<Item = Bytes> {
+    let changes = changes.map(|(key, value)| (key, value.map(drop)));
+    merge(changes, keys.map(|key| (key, ()))).map(|(key, ())| key)
 }
 
 /// Applies changes to rows. Both are sorted by key, and the change `None` removes a row.

@@ -380,12 +380,7 @@ impl Clerk {
         request: &GroupRequest,
         deadline: Time,
     ) -> Result<(GroupId, GroupResponse), Failure> {
-        // A large page may finish arriving after the deadline, because the caller of a scan cannot
-        // know its size in advance.
-        let end = match request {
-            Request::Query(GroupQuery::Scan { .. } | GroupQuery::ScanAfter { .. }) => Time::NEVER,
-            _ => deadline,
-        };
+        let end = overtime_end(request, deadline);
         let mut may_be_executed = false;
         let mut backoff_factor = 1;
         self.older = None;
@@ -544,6 +539,17 @@ pub(super) enum Target {
     /// The shard of this key.
     Key(Bytes),
     Shard(ShardId),
+}
+
+/// When a reply that is still arriving is cut off. A large page may finish after the deadline,
+/// because the caller of a scan cannot know its size in advance.
+fn overtime_end(request: &GroupRequest, deadline: Time) -> Time {
+    match request {
+        Request::Query(
+            GroupQuery::Scan { .. } | GroupQuery::ScanAfter { .. } | GroupQuery::List { .. },
+        ) => Time::NEVER,
+        _ => deadline,
+    }
 }
 
 /// For a `WrongGroup` response, returns the group's configuration and its number of shards.

@@ -204,6 +204,7 @@ impl StateMachine for ShardKv {
                 let after = after.clone();
                 self.read(*shard, &kv::KvQuery::ScanAfter { prefix, after, limit: *limit })
             }
+            GroupQuery::List { shards, query } => self.list(shards, query),
             GroupQuery::Batch(batch) => self.read_batch(batch),
             GroupQuery::Parts(parts) => self.read_parts(parts),
             GroupQuery::Changes { shard, prefix, after } => {

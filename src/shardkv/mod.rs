@@ -42,6 +42,7 @@ mod commands;
 mod handoff;
 #[cfg(feature = "sim")]
 pub mod lab;
+mod listing;
 pub(crate) mod machine;
 mod migration;
 pub(crate) mod operation;
@@ -58,6 +59,7 @@ pub(crate) mod transaction;
 pub use crate::bugs::Bug;
 pub use crate::rsm::{Consistency, Failure, Observation, Observer, Reads, RetryPolicy, Server};
 pub use clerk::{Clerk, ReplicaRead, ScanCursor, Scanned};
+pub use listing::{ListPage, ListQuery};
 pub use machine::ShardKv;
 pub use migration::Timing;
 pub use operation::{

@@ -1,6 +1,7 @@
 //! Commands and queries of a group, and their results. Clients, other groups and the group's own
 //! leader send them.
 
+use super::listing::{ListPage, ListQuery};
 use super::shard::Executed;
 use super::transaction::message::{PartReply, TxnCommand};
 use crate::kvraft::operation as kv;
@@ -9,6 +10,7 @@ use bytes::Bytes;
 use kvapi::{ClockTick, Txn, TxnReply};
 use labrpc::Index;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 /// An entry of a group's log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
@@ -182,6 +184,12 @@ pub enum GroupQuery {
     },
     /// Reads the parts of a transaction across groups. The group must serve the first shard.
     Parts(Vec<(ShardId, Txn)>),
+    /// Returns the first keys of those of these shards that the group serves, merged in order. The
+    /// group must serve the first shard.
+    List {
+        shards: BTreeSet<ShardId>,
+        query: ListQuery,
+    },
 }
 
 impl GroupQuery {
@@ -267,4 +275,6 @@ pub enum GroupAnswer {
     Locked,
     /// For [`GroupQuery::Parts`]: the shards that the group serves.
     Parts(Vec<(ShardId, PartRead)>),
+    /// For [`GroupQuery::List`].
+    Listed(ListPage),
 }

@@ -169,6 +169,10 @@ impl ShardKv {
             | GroupQuery::ScanAfter { shard, prefix, .. } => {
                 (self.blocks_scan(*shard, prefix, began), not_ready, true)
             }
+            GroupQuery::List { shards, query } => {
+                let blocks = |shard: &ShardId| self.blocks_scan(*shard, &query.prefix, began);
+                (shards.iter().any(blocks), not_ready, true)
+            }
             GroupQuery::Batch(batch) => {
                 (batch.first().is_some_and(is_locked), GroupAnswer::Locked, batch.len() == 1)
             }

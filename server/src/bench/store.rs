@@ -87,7 +87,7 @@ impl BenchStore {
     /// Whether the store has none of the keys of a test. A ring may be too old to scan.
     pub(super) async fn is_empty(&self, settings: &Settings) -> Result<bool, NoReply> {
         if let BenchStore::Cluster(client) = self {
-            let (found, more) = client.scan(settings.prefix.clone(), 1).await?;
+            let (found, more) = client.scan_keys(settings.prefix.clone(), None, 1).await?;
             return Ok(found.is_empty() && !more);
         }
         for number in 0..settings.keys {

@@ -40,6 +40,7 @@ pub use handover::{HandoverGoal, PendingHandover};
 pub(crate) use incarnation::Incarnation;
 pub use read::ReadResult;
 pub use shardlab::rsm::Consistency;
+pub use shardlab::shardkv::ListQuery;
 pub use watch::{InvalidCursor, Watch, WatchCursor, WatchError, WatchEvent};
 
 use crate::cluster::config::NodeRole;
@@ -349,7 +350,7 @@ impl Client {
 
     /// Returns the first `limit` keys with a prefix and their values, and whether there are more
     /// keys. Returns at most 1,024 keys, and fewer if the values are large. The scan is atomic
-    /// within each shard, but reads the shards one after another.
+    /// within each shard, but reads different groups at different times.
     ///
     /// # Errors
     /// [`ClientError::ReadTimeout`], [`ClientError::NoOwner`] or [`ClientError::Write`].
@@ -372,7 +373,30 @@ impl Client {
         after: Option<Bytes>,
         limit: u64,
     ) -> Result<(Vec<(Bytes, Bytes)>, bool), ClientError> {
-        let found = self.take_clerk(Purpose::Read).scan_after(prefix, after, limit).await;
+        self.list(ListQuery::new(prefix, after, limit)).await
+    }
+
+    /// Like [`Client::scan_after`], but returns only the keys. No value is read or sent.
+    ///
+    /// # Errors
+    /// As for [`Client::scan`].
+    pub async fn scan_keys(
+        &self,
+        prefix: impl Into<Bytes>,
+        after: Option<Bytes>,
+        limit: u64,
+    ) -> Result<(Vec<Bytes>, bool), ClientError> {
+        let query = ListQuery { keys_only: true, ..ListQuery::new(prefix, after, limit) };
+        let (items, more) = self.list(query).await?;
+        Ok((items.into_iter().map(|(key, _)| key).collect(), more))
+    }
+
+    /// Like [`Client::scan`], with all options.
+    ///
+    /// # Errors
+    /// As for [`Client::scan`].
+    pub async fn list(&self, query: ListQuery) -> Result<(Vec<(Bytes, Bytes)>, bool), ClientError> {
+        let found = self.take_clerk(Purpose::Read).list(query).await;
         match found {
             Ok(found) => Ok((found.items, found.more)),
             Err(failure) => Err(self.read_error(failure).await),

@@ -72,8 +72,8 @@ fn store_command(request: &[u8]) -> Option<&'static str> {
         }),
         Request::Query(query) | Request::ReplicaQuery { query, .. } => match query {
             StoreQuery::Get => Some("get"),
-            StoreQuery::Scan | StoreQuery::ScanAfter => Some("scan"),
-            StoreQuery::Batch => Some("read_batch"),
+            StoreQuery::Scan | StoreQuery::ScanAfter | StoreQuery::List => Some("scan"),
+            StoreQuery::Batch | StoreQuery::Parts => Some("read_batch"),
             StoreQuery::Changes => Some("changes"),
             StoreQuery::Status | StoreQuery::Pull => None,
         },
@@ -130,9 +130,10 @@ fn of_write(reply: StoreReply) -> &'static str {
 fn of_read(answer: StoreAnswer) -> &'static str {
     match answer {
         StoreAnswer::Found(StoreResult::Value(None)) => "not_found",
-        StoreAnswer::WrongGroup => "redirected",
-        StoreAnswer::NotReady => "unavailable",
-        StoreAnswer::Found(_) => "ok",
+        StoreAnswer::WrongGroup | StoreAnswer::NotServed => "redirected",
+        StoreAnswer::NotReady | StoreAnswer::Locked => "unavailable",
+        StoreAnswer::CrossShard => "refused",
+        _ => "ok",
     }
 }
 
@@ -197,14 +198,25 @@ enum StoreQuery {
     ScanAfter,
     Batch,
     Changes,
+    Parts,
+    List,
 }
 
-/// The start of a [`shardkv::GroupAnswer`]. The further variants answer other queries.
+/// The start of a [`shardkv::GroupAnswer`].
 #[derive(Deserialize)]
 enum StoreAnswer {
     Found(StoreResult),
     WrongGroup,
     NotReady,
+    Status,
+    Chunk,
+    Gone,
+    CrossShard,
+    Upgraded,
+    NotServed,
+    Locked,
+    Parts,
+    Listed,
 }
 
 /// The start of a [`shardlab::kvraft::KvAnswer`].
@@ -215,6 +227,8 @@ enum StoreResult {
     Entries,
     Batch,
     Changes,
+    Parts,
+    List,
 }
 
 #[cfg(test)]
@@ -315,6 +329,10 @@ mod tests {
             let entries = read(GroupAnswer::Found(KvAnswer::Entries { items, more: true }));
             assert_eq!(described(Request::Query(query), entries), Some(("scan", "ok")));
         }
+        let query = shardkv::ListQuery::new(key(), None, 10);
+        let list = Request::Query(GroupQuery::List { shards: [shard].into(), query });
+        let page = shardkv::ListPage { shards: [shard].into(), items: Vec::new(), next: None };
+        assert_eq!(described(list, read(GroupAnswer::Listed(page))), Some(("scan", "ok")));
         let batch = Request::Query(GroupQuery::Batch(Vec::new()));
         let replies = read(GroupAnswer::Found(KvAnswer::Batch(Vec::new())));
         assert_eq!(described(batch, replies), Some(("read_batch", "ok")));

@@ -10,7 +10,7 @@ use super::records::size_at;
 use super::space::{Appender, GrowthLimit};
 use super::sweep::{Sweep, Waste};
 use crate::bugs::bug;
-use crate::engine::view::{RowSource, Rows};
+use crate::engine::view::{RowKeys, RowSource, Rows};
 use crate::engine::{Batch, Checkpoint, EngineError, ReadView, TableId};
 use bytes::Bytes;
 use labrpc::settings;
@@ -59,6 +59,12 @@ impl RowSource for StoredRows {
     fn range(&self, table: TableId, from: Bound<Bytes>) -> Rows<'_> {
         let mut cursor = Cursor::new(from);
         Box::new(std::iter::from_fn(move || self.read(table, |it| cursor.next(&self.index, it))))
+    }
+
+    fn keys(&self, table: TableId, from: Bound<Bytes>) -> RowKeys<'_> {
+        let mut cursor = Cursor::without_values(from);
+        let next = move || self.read(table, |root| cursor.next(&self.index, root));
+        Box::new(std::iter::from_fn(next).map(|(key, _)| key))
     }
 
     fn readable(&self, table: TableId) -> Rows<'_> {

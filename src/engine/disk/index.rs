@@ -106,11 +106,17 @@ pub struct Cursor {
     ready: VecDeque<(Bytes, Bytes)>,
     /// The most rows for the next read. It grows, because many scans want only their first rows.
     step: usize,
+    /// If false, the cursor reads only the index, and each value is empty.
+    has_values: bool,
 }
 
 impl Cursor {
     pub fn new(from: Bound<Bytes>) -> Cursor {
-        Cursor { rest: Some(from), ready: VecDeque::new(), step: 2 }
+        Cursor { rest: Some(from), ready: VecDeque::new(), step: 2, has_values: true }
+    }
+
+    pub fn without_values(from: Bound<Bytes>) -> Cursor {
+        Cursor { has_values: false, ..Cursor::new(from) }
     }
 
     pub fn next(
@@ -164,7 +170,7 @@ impl Cursor {
         let mut places = Vec::new();
         let mut size = 0;
         while end < leaf.count().min(first + self.step) && size < SCAN_BYTES {
-            let place = leaf.entry(end).1.place();
+            let place = if self.has_values { leaf.entry(end).1.place() } else { &[] };
             places.extend_from_slice(place);
             end += 1;
             size += size_at(place);
@@ -175,6 +181,7 @@ impl Cursor {
         let mut values = Bytes::from(index.records.read_scattered(&places)?);
         for (key, target) in (first..end).map(|at| leaf.entry(at)) {
             let value = match target {
+                _ if !self.has_values => Bytes::new(),
                 KeyTarget::Inline(value) => Bytes::copy_from_slice(value),
                 KeyTarget::Place(place) => values.split_to(size_at(place)),
             };

@@ -15,7 +15,7 @@ impl Kv {
         bug!(self, ScanExceedsLimit => let limit = limit + 1);
 
         let after = after.filter(|after| *after >= prefix);
-        let start = after.map_or(Bound::Included(prefix), Bound::Excluded);
+        let start = start_of(prefix, after);
         bug!(self, ScanRepeatsLastKey => let start = Bound::Included(after.unwrap_or(prefix)));
         bug!(self, ScanSkipsPrefixKey => let start = Bound::Excluded(after.unwrap_or(prefix)));
 
@@ -37,4 +37,28 @@ impl Kv {
         bug!(self, FullScanSaysMore => let more = items.len() >= limit);
         KvAnswer::Entries { items, more }
     }
+
+    /// The keys that have this prefix and, if `after` is given, come after that key.
+    pub(crate) fn keys(
+        &self,
+        prefix: &Bytes,
+        after: Option<&Bytes>,
+    ) -> impl Iterator<Item = Bytes> {
+        let keys = self.map.keys(start_of(prefix, after).cloned());
+        keys.take_while(move |key| key.starts_with(prefix))
+    }
+
+    /// The values of [`Kv::keys`], followed by those of all later keys. Reads each on demand.
+    pub(crate) fn values(
+        &self,
+        prefix: &Bytes,
+        after: Option<&Bytes>,
+    ) -> impl Iterator<Item = Bytes> {
+        let rows = self.map.range(start_of(prefix, after).cloned());
+        rows.map(|(_, slot)| Bytes::copy_from_slice(slot.value()))
+    }
+}
+
+fn start_of<'a>(prefix: &'a Bytes, after: Option<&'a Bytes>) -> Bound<&'a Bytes> {
+    after.filter(|after| *after >= prefix).map_or(Bound::Included(prefix), Bound::Excluded)
 }

@@ -1,6 +1,6 @@
 //! Sends one request to each of several groups at the same time.
 
-use super::{Clerk, GroupRequest, GroupResponse, Target, is_not_served};
+use super::{Clerk, GroupRequest, GroupResponse, Target, is_not_served, overtime_end};
 use crate::kvraft::KvCommand;
 use crate::rsm::{self, Failure, Request, Response};
 use crate::shardkv::machine::ShardKv;
@@ -48,9 +48,8 @@ impl GroupLink {
 
 fn needs_upgrade(request: &GroupRequest, shard_count: u32) -> bool {
     match request {
-        Request::ApplyIdempotent(GroupCommand::Txn(_)) | Request::Query(GroupQuery::Parts(_)) => {
-            true
-        }
+        Request::ApplyIdempotent(GroupCommand::Txn(_))
+        | Request::Query(GroupQuery::Parts(_) | GroupQuery::List { .. }) => true,
         Request::Operate { command: GroupCommand::Client(KvCommand::Batch(batch)), .. }
         | Request::Query(GroupQuery::Batch(batch)) => {
             let mut shards = batch.iter().flat_map(Txn::keys).map(|key| shard_of(key, shard_count));
@@ -129,7 +128,8 @@ impl Clerk {
             let round = policy.attempt_timeout * link.servers.len() as u32 + policy.backoff;
             let until = deadline.min(now + round);
             Some(async move {
-                Some((*group, link.request(&request, shard_count, until, deadline).await.ok()?))
+                let end = overtime_end(&request, deadline);
+                Some((*group, link.request(&request, shard_count, until, end).await.ok()?))
             })
         });
         join_all(Vec::from_iter(asking)).await.into_iter().flatten().collect()

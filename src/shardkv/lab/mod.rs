@@ -3,6 +3,7 @@
 
 use super::bugs::Bug;
 use super::clerk::{Clerk, ReplicaRead};
+use super::listing::ListQuery;
 use super::migration::Timing;
 use super::operation::{GroupCommand, GroupQuery};
 use super::server_config::{GroupConfig, KINDS, MIGRATION_KINDS, digest_of_snapshot};
@@ -207,6 +208,7 @@ impl KvSystem for ShardlabShards {
             GroupQuery::Get { key } => Some(Call::Get { key }),
             GroupQuery::Scan { prefix, limit, .. } => scan(prefix, None, limit),
             GroupQuery::ScanAfter { prefix, after, limit, .. } => scan(prefix, Some(after), limit),
+            GroupQuery::List { query, .. } => scan(query.prefix, query.after, query.limit),
             GroupQuery::Batch(batch) => only(batch).map(Call::Txn),
             GroupQuery::Status | GroupQuery::Pull { .. } | GroupQuery::Changes { .. } => None,
             GroupQuery::Parts(_) => None,
@@ -352,7 +354,7 @@ impl LabClerk {
                 })
             }
             Call::Scan { prefix, limit, after } => {
-                let found = self.clerk.scan_after(prefix, after, limit.into()).await?;
+                let found = self.clerk.list(ListQuery::new(prefix, after, limit.into())).await?;
                 // A scan returns no versions. 0 means that the version is unknown.
                 let items = found.items.into_iter().map(|(key, value)| (key, value, 0)).collect();
                 let positions = found.positions.into_values().map(to_position).collect();

@@ -1,6 +1,8 @@
 //! How the client of the sharded store finds the owner of a key, and how long it waits.
 
-use super::fake_servers::RequestKind::{Config, Get, LatestConfig, Register, Scan, Status, Write};
+use super::fake_servers::RequestKind::{
+    Config, Get, LatestConfig, List, Pull, Register, Scan, Status, Write,
+};
 use super::fake_servers::{Arrival, Reaction, SHARDS, Transcript, ms, owned_by, run_against};
 use crate::world::controller::masters;
 use bytes::Bytes;
@@ -8,10 +10,10 @@ use labrpc::{Env, Event, Index, NodeId};
 use shardlab::kvraft::KvAnswer;
 use shardlab::rsm::{Response, SessionId, Staleness, StateMachine, TooLarge};
 use shardlab::shardkv::{
-    Clerk, Consistency, Failure, GroupAnswer, GroupSettings, LogPosition, ReplicaRead, RetryPolicy,
-    ShardKv,
+    Clerk, Consistency, Failure, GroupAnswer, GroupSettings, ListPage, LogPosition, ReplicaRead,
+    RetryPolicy, ShardKv,
 };
-use shardlab::shardmaster::{ConfigNum, GroupId, ShardConfig, shard_of};
+use shardlab::shardmaster::{ConfigNum, GroupId, ShardConfig, ShardId, shard_of};
 
 fn policy(deadline: u64) -> RetryPolicy {
     RetryPolicy { deadline: ms(deadline), attempt_timeout: ms(100), backoff: ms(10), bug: None }
@@ -211,6 +213,8 @@ fn a_scan_reports_more_keys_only_if_it_omits_some() {
             let items = vec![(Bytes::from(format!("k{shard}")), Bytes::new())];
             Reaction::answer(GroupAnswer::Found(KvAnswer::Entries { items, more: false }))
         }
+        // The answer of a group that is not upgraded.
+        Pull(..) => Reaction::answer(GroupAnswer::Gone),
         _ => Reaction::config(owned_by(1, 1)),
     };
     for (limit, expected) in [(5, (5, true)), (6, (6, false)), (7, (6, false))] {
@@ -228,12 +232,42 @@ fn a_scan_ends_at_the_last_key_of_a_shard_that_has_more() {
             let items = vec![(Bytes::from(format!("k{shard}")), Bytes::new())];
             Reaction::answer(GroupAnswer::Found(KvAnswer::Entries { items, more: shard == 1 }))
         }
+        Pull(..) => Reaction::answer(GroupAnswer::Gone),
         _ => Reaction::config(owned_by(1, 1)),
     };
     let run = run_against(script, |env| async move { clerk(env, 1_000).scan("k", 9).await });
     let found = run.outcome.unwrap();
     let expected = ["k0", "k1"].map(|key| (Bytes::from(key), Bytes::new()));
     assert_eq!((found.items, found.more), (expected.to_vec(), true));
+}
+
+#[test]
+fn a_scan_asks_each_group_for_its_share_and_again_only_if_that_is_too_small() {
+    let key = |nth: u64| Bytes::from(format!("k{nth:03}"));
+    let script = move |(_, server, kind): Arrival| match kind {
+        List(limit) => {
+            // Group 1 has the first shards and the first 100 keys.
+            let (shards, first) = if server < 20 { (0..3, 0) } else { (3..SHARDS, 100) };
+            Reaction::answer(GroupAnswer::Listed(ListPage {
+                shards: shards.map(ShardId).collect(),
+                items: (first..first + limit).map(|nth| (key(nth), Bytes::new())).collect(),
+                next: Some(key(first + limit)),
+            }))
+        }
+        Pull(..) => Reaction::answer(GroupAnswer::Upgraded),
+        _ => {
+            let mut config = owned_by(1, 1);
+            config.shards[3..].fill(Some(GroupId(2)));
+            Reaction::config(config)
+        }
+    };
+    let run = run_against(script, |env| async move { clerk(env, 1_000).scan("k", 50).await });
+    let found = run.outcome.unwrap();
+    assert!(found.more && found.items.into_iter().map(|(key, _)| key).eq((0..50).map(key)));
+    let lists = run.arrivals.iter().filter(|(_, _, kind)| matches!(kind, List(_)));
+    let mut lists = Vec::from_iter(lists.map(|(_, server, kind)| (server / 10, *kind)));
+    lists.sort();
+    assert_eq!(lists, [(1, List(35)), (1, List(50)), (2, List(35))]);
 }
 
 #[test]

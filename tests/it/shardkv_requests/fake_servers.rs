@@ -29,6 +29,8 @@ pub enum RequestKind {
     Status,
     /// The keys of this shard.
     Scan(u32),
+    /// With the limit of keys.
+    List(u64),
     /// The piece of this shard at this offset.
     Pull(u32, u64),
     /// The deletion of the frozen copy of this shard.
@@ -108,6 +110,7 @@ fn kind_of(server: NodeId, body: &[u8]) -> RequestKind {
         Request::Query(GroupQuery::Get { .. }) | Request::ReplicaQuery { .. } => RequestKind::Get,
         Request::Query(GroupQuery::Status) => RequestKind::Status,
         Request::Query(GroupQuery::Scan { shard, .. }) => RequestKind::Scan(shard.0),
+        Request::Query(GroupQuery::List { query, .. }) => RequestKind::List(query.limit),
         Request::Query(GroupQuery::Pull { shard, offset, .. }) => {
             RequestKind::Pull(shard.0, offset)
         }

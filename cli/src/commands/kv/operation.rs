@@ -12,7 +12,7 @@ use server::explain_refusal;
 use server::json_text;
 use server::key_text::{escape, json_line, show};
 use shardlab::kvraft::Expect;
-use shardlab::shardkv::ScanCursor;
+use shardlab::shardkv::{ListQuery, ScanCursor};
 use std::time::Duration;
 
 /// How many keys of a scan the shell gets for completion.
@@ -87,6 +87,9 @@ pub enum KvOperation {
         /// Print at most this many keys [default: all]
         #[arg(long, value_name = "N")]
         limit: Option<u64>,
+        /// Print only the keys. This is faster, because no value is read or sent.
+        #[arg(long)]
+        keys_only: bool,
     },
 }
 
@@ -238,10 +241,10 @@ async fn execute_on(
                 }
             }
         }
-        KvOperation::Scan { prefix, after, limit } => {
+        KvOperation::Scan { prefix, after, limit, keys_only } => {
             let after = after.map(|key| format.parse(&key)).transpose()?;
-            return scan(client, format.parse(&prefix)?, after, limit.unwrap_or(u64::MAX), format)
-                .await;
+            let query = ListQuery::new(format.parse(&prefix)?, after, limit.unwrap_or(u64::MAX));
+            return scan(client, ListQuery { keys_only, ..query }, format).await;
         }
     }
     Ok(Vec::new())
@@ -273,18 +276,19 @@ async fn get(
 /// Prints keys and values, with several requests if necessary. Returns the first keys.
 async fn scan(
     client: &Client,
-    prefix: Bytes,
-    after: Option<Bytes>,
-    limit: u64,
+    query: ListQuery,
     format: KeyFormat,
 ) -> Result<Vec<Bytes>, CliError> {
+    let keys_only = query.keys_only;
     let line = |(key, value): &(Bytes, Bytes)| match format.json {
+        true if keys_only => json_line(&json!({ "key": json_text(key) })).into(),
+        false if keys_only => format.line(key, None),
         true => json_line(&json!({ "key": json_text(key), "value": json_text(value) })).into(),
         false => format.line(key, Some(value)),
     };
     let mut found = Vec::new();
-    let mut missing = limit;
-    let mut cursor = ScanCursor::new(prefix, after);
+    let mut missing = query.limit;
+    let mut cursor = ScanCursor::from(query);
     loop {
         let (items, more) = client.scan_next(&mut cursor, missing).await?;
         print(Vec::from_iter(items.iter().map(line)).concat())?;

@@ -8,7 +8,9 @@ use super::messages::{
 use crate::client::{WatchCursor, WatchEvent};
 use crate::gateway::Context;
 use crate::gateway::http::operations::{self, GatewayInterface};
-use crate::gateway::http::{Problem, WATCH_PACE, WatchSeats, read_page, tag_condition};
+use crate::gateway::http::{
+    PageRequest, Problem, WATCH_PACE, WatchSeats, read_page, tag_condition,
+};
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt};
 use kvapi::{ChangeKind, MAX_TTL_MILLIS, OpKind, Precondition, Ttl, TxnOp};
@@ -89,9 +91,10 @@ fn precondition(condition: WriteCondition) -> Result<Precondition, Problem> {
 }
 
 pub async fn scan(context: &Context, request: ScanRequest) -> Result<ScanResponse, Problem> {
-    let ScanRequest { prefix, limit, cursor } = request;
+    let ScanRequest { prefix, limit, cursor, keys_only } = request;
     let cursor = (!cursor.is_empty()).then_some(cursor.as_bytes());
-    let (items, cursor) = read_page(context, GRPC, prefix, cursor, limit.map(u64::from)).await?;
+    let request = PageRequest { prefix, cursor, limit: limit.map(u64::from), keys_only };
+    let (items, cursor) = read_page(context, GRPC, request).await?;
     let items = items.into_iter().map(|(key, value)| KeyValue { key, value }).collect();
     Ok(ScanResponse { items, cursor: cursor.unwrap_or_default() })
 }

@@ -99,6 +99,9 @@ pub struct ScanRequest {
     /// The cursor of the previous page. Empty for the first page.
     #[prost(string, tag = "3")]
     pub cursor: ::prost::alloc::string::String,
+    /// Leaves each value empty, so that no value is read or sent.
+    #[prost(bool, tag = "4")]
+    pub keys_only: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ScanResponse {
@@ -207,7 +210,7 @@ impl super::wire::CallArgument for DeleteRequest {
     const FIELDS: u32 = 3;
 }
 impl super::wire::CallArgument for ScanRequest {
-    const FIELDS: u32 = 3;
+    const FIELDS: u32 = 4;
 }
 impl super::wire::CallArgument for WatchRequest {
     const FIELDS: u32 = 2;

@@ -34,8 +34,13 @@ pub use listener::Listener;
 pub use turns::WriteTurns;
 pub(super) use watch::WatchSeats;
 pub(super) use {
-    conditions::tag_condition, limits::MAX_BODY, limits::read_bytes, listener::short_reply,
-    nodes::check_ready, rest_kv::read_page, watch::WATCH_PACE,
+    conditions::tag_condition,
+    limits::MAX_BODY,
+    limits::read_bytes,
+    listener::short_reply,
+    nodes::check_ready,
+    rest_kv::{PageRequest, read_page},
+    watch::WATCH_PACE,
 };
 
 use super::{Context, dashboard};

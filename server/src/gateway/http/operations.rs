@@ -3,7 +3,7 @@
 
 use super::conditions::Validators;
 use super::problem::Problem;
-use crate::client::{Client, ClientError, Consistency, Incarnation, ReadResult};
+use crate::client::{Client, ClientError, Consistency, Incarnation, ListQuery, ReadResult};
 use crate::gateway::Context;
 use axum::http::{HeaderMap, HeaderName, StatusCode, header};
 use bytes::Bytes;
@@ -82,35 +82,20 @@ pub fn staleness_headers(found: &ReadResult, consistency: Consistency) -> Header
     headers
 }
 
-/// Reads the first keys with a prefix, after the key `after`.
+/// Reads a page of keys, of at most the size that the interface allows.
 pub async fn scan(
     context: &Context,
     interface: GatewayInterface,
-    prefix: Bytes,
-    after: Option<Bytes>,
-    limit: u64,
+    query: ListQuery,
 ) -> Result<Page, Problem> {
     let scanning = async {
         let _permit = timeout(SCAN_WAIT, context.scans.acquire()).await.map_err(|_| {
             let detail = "this node has too many listings in progress; retry later";
             Problem::refused(StatusCode::TOO_MANY_REQUESTS, detail)
         })?;
-        Ok(bounded(context.client.scan_after(prefix, after, limit).await?, interface.page_bytes))
+        Ok(context.client.list(ListQuery { bytes: interface.page_bytes as u64, ..query }).await?)
     };
     observe(context, interface, "scan", None, pin!(scanning)).await
-}
-
-/// Ends a page at `bytes`. Each shard may return [`MAX_SCAN_BYTES`], and a slow client keeps the
-/// page in memory.
-fn bounded((mut items, more): Page, bytes: usize) -> Page {
-    let (count, mut size) = (items.len(), 0);
-    items.retain(|(key, value)| {
-        let has_room = size < bytes;
-        size += key.len() + value.len();
-        has_room
-    });
-    let is_cut = items.len() < count;
-    (items, more || is_cut)
 }
 
 /// Executes a write. With a token, the same write has no effect when it is sent again. Returns the

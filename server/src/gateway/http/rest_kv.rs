@@ -5,6 +5,7 @@ use super::conditions::{content_range, write_condition};
 use super::operations::{GatewayInterface, HTTP, Page, read, scan, staleness_headers, write};
 use super::problem::{HandlerResult, Problem, json_line};
 use super::request::{Parameters, idempotency_key, key};
+use crate::client::ListQuery;
 use crate::client::{Consistency, Incarnation};
 use crate::gateway::Context;
 use crate::key_text::encode;
@@ -107,17 +108,24 @@ struct Item {
     base64: Option<String>,
 }
 
-/// `GET /v1/kv?prefix=&limit=&cursor=`
+/// `GET /v1/kv?prefix=&limit=&cursor=&keys_only`
 pub async fn list(State(context): State<Arc<Context>>, uri: Uri) -> HandlerResult {
-    let parameters = Parameters::of_query(&uri, &["prefix", "limit", "cursor"])?;
+    let parameters = Parameters::of_query(&uri, &["prefix", "limit", "cursor", "keys_only"])?;
     let number = |text: &Bytes| str::from_utf8(text).ok()?.parse().ok();
     let limit = parameters.get("limit").map(|it| number(it).ok_or_else(bad_limit)).transpose()?;
     let cursor = parameters.get("cursor").map(|cursor| &cursor[..]);
     let prefix = parameters.get("prefix").cloned().unwrap_or_default();
-    let (items, last) = read_page(&context, HTTP, prefix, cursor, limit).await?;
+    let keys_only = match parameters.get("keys_only").map(|flag| &flag[..]) {
+        None | Some(b"false") => false,
+        Some(b"" | b"true") => true,
+        Some(_) => return Err(Problem::invalid("use `true` or `false` as `keys_only`")),
+    };
+    let request = PageRequest { prefix, cursor, limit, keys_only };
+    let (items, last) = read_page(&context, HTTP, request).await?;
     let items = items.into_iter().map(|(key, value)| {
         let text = String::from_utf8(value.into());
         let (value, base64) = match text {
+            _ if keys_only => (None, None),
             Ok(text) => (Some(text), None),
             Err(binary) => (None, Some(BASE64_STANDARD.encode(binary.as_bytes()))),
         };
@@ -128,13 +136,19 @@ pub async fn list(State(context): State<Arc<Context>>, uri: Uri) -> HandlerResul
     Ok(([(header::CONTENT_TYPE, json)], json_line(&listing)).into_response())
 }
 
+/// The parameters of a listing, over HTTP or gRPC.
+pub struct PageRequest<'a> {
+    pub prefix: Bytes,
+    pub cursor: Option<&'a [u8]>,
+    pub limit: Option<u64>,
+    pub keys_only: bool,
+}
+
 /// Reads the page after a cursor. Also returns the cursor for the next page, if there is one.
 pub async fn read_page(
     context: &Context,
     interface: GatewayInterface,
-    prefix: Bytes,
-    cursor: Option<&[u8]>,
-    limit: Option<u64>,
+    PageRequest { prefix, cursor, limit, keys_only }: PageRequest<'_>,
 ) -> Result<(Vec<(Bytes, Bytes)>, Option<String>), Problem> {
     let limit @ 1..=MAX_SCAN = limit.unwrap_or(PAGE) else { return Err(bad_limit()) };
     let cursor = cursor.map(|cursor| {
@@ -148,7 +162,8 @@ pub async fn read_page(
         let detail = "`cursor` does not come from this cluster: start again without a cursor";
         return Err(Problem::invalid(detail));
     }
-    let (items, more): Page = scan(context, interface, prefix, after, limit).await?;
+    let query = ListQuery { keys_only, ..ListQuery::new(prefix, after, limit) };
+    let (items, more): Page = scan(context, interface, query).await?;
     let last = items
         .last()
         .filter(|_| more)

@@ -147,6 +147,7 @@ fn only_exact_paths_and_methods_are_served() {
         ("/v1/kv/a?consistency=fast", 400),
         ("/v1/kv?limit=0", 400),
         ("/v1/kv?cursor=x", 400),
+        ("/v1/kv?keys_only=x", 400),
         ("/write", 405),
         // In a key, dots and slashes have no meaning.
         ("/v1/kv/../../etc/passwd", 503),

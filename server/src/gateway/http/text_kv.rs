@@ -6,6 +6,7 @@ use super::operations::{HTTP, Page, read, scan, write};
 use super::problem::{HandlerResult, Problem, json_line};
 use super::request::{Parameters, idempotency_key, key, refuse_options};
 use crate::client::Consistency;
+use crate::client::ListQuery;
 use crate::gateway::Context;
 use crate::key_text::{decode, encode};
 use axum::body::Body;
@@ -66,7 +67,8 @@ fn written(key: &Bytes, version: u64) -> Response {
 /// rest, it breaks off the reply, so that the client notices.
 pub async fn read_all(State(context): State<Arc<Context>>, uri: Uri) -> HandlerResult {
     Parameters::of_query(&uri, &[])?;
-    let first = scan(&context, HTTP, Bytes::new(), None, MAX_SCAN).await?;
+    let query = |after| ListQuery::new("", after, MAX_SCAN);
+    let first = scan(&context, HTTP, query(None)).await?;
     // The first part of the array begins with `[`, each further pair with a comma.
     let parts = stream::try_unfold((Some(first), "["), move |(page, separator)| {
         let context = context.clone();
@@ -75,7 +77,7 @@ pub async fn read_all(State(context): State<Arc<Context>>, uri: Uri) -> HandlerR
             let (text, separator) = part(&items, separator, more);
             let last = items.into_iter().next_back().map(|(key, _)| key);
             let next: Option<Page> = match more {
-                true => Some(scan(&context, HTTP, Bytes::new(), last, MAX_SCAN).await?),
+                true => Some(scan(&context, HTTP, query(last)).await?),
                 false => None,
             };
             Ok(Some((text, (next, separator))))
