@@ -109,8 +109,7 @@ impl Backend for NodeBackend {
     ) -> BoxFuture<'_, Result<(Vec<Bytes>, bool), BackendError>> {
         Box::pin(self.read_all("scan", async move {
             self.store.context.client.incarnation().await?;
-            let (items, more) = self.store.context.client.scan_after(prefix, after, limit).await?;
-            Ok((items.into_iter().map(|(key, _)| key).collect(), more))
+            self.store.context.client.scan_keys(prefix, after, limit).await
         }))
     }
 
