@@ -19,6 +19,7 @@ mod http_client;
 mod http_semantics;
 mod idle_watches;
 mod inspect;
+mod listings;
 mod load_test;
 mod lost_majority;
 mod machine;
