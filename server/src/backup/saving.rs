@@ -2,7 +2,7 @@
 
 use super::file::{BackupReader, BackupWriter, Position, file_error, through_draft};
 use super::{BackupError, Coverage, Summary};
-use crate::client::{Client, ClientError};
+use crate::client::Client;
 use futures::future::BoxFuture;
 use shardlab::operations::{BackupSink, SaveError, SavedKey};
 use shardlab::rsm::download::Unavailable;
