@@ -3,14 +3,14 @@
 use super::access::LabCluster;
 use crate::operations::access::ClusterProcedures;
 use crate::operations::cursor::WatchCursor;
+use crate::operations::followers::ShardFollowers;
 use crate::operations::incarnation::Incarnation;
-use crate::operations::shared_changes::SharedChanges;
 use crate::operations::watch::{FeedError, FeedItem, WatchPace, WatchedCluster};
 use futures::FutureExt;
 use futures::future::{BoxFuture, Either, join_all, select};
 use kvapi::ChangeKind;
 use labrpc::Time;
-use sim_model::{ClusterStep, WATCH_PROGRESS, WatcherStep};
+use sim_model::{ClusterStep, WATCH_BOUND, WATCH_PROGRESS, WatcherStep};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,12 +21,12 @@ const RECONNECT_PAUSE: Duration = Duration::from_millis(200);
 
 /// The clerks of a run know all servers of the controller, and no cluster follows.
 #[derive(Default)]
-struct OnlyCluster(SharedChanges);
+struct OnlyCluster(ShardFollowers);
 
 impl WatchedCluster for OnlyCluster {
     fn refresh_controller(&self) {}
 
-    fn shared_changes(&self) -> &SharedChanges {
+    fn followers(&self) -> &ShardFollowers {
         &self.0
     }
 
@@ -65,7 +65,9 @@ impl LabCluster {
                         let has_failed = item.is_err();
                         if let Ok(FeedItem::Change(event)) = &item {
                             events += 1;
-                            let is_lost = nth.is_multiple_of(2) && events == 3 * nth;
+                            // Only a stream that lasts long shows that a change is missing.
+                            let is_early = self.0.env.now() + WATCH_BOUND + WATCH_PROGRESS < end;
+                            let is_lost = nth.is_multiple_of(2) && events == 3 * nth && is_early;
                             last_event = is_lost.then(|| event.cursor.clone());
                         }
                         report(step_of(item));
@@ -76,7 +78,7 @@ impl LabCluster {
                     if last_event.is_some() {
                         report(WatcherStep::Failed("the connection is lost".into()));
                     }
-                    cursor = last_event.or(Some(feed.cursor().clone()));
+                    cursor = last_event.or(Some(feed.cursor()));
                 }
                 Err(FeedError::Compacted { .. }) => return,
                 Err(_) => {}
