@@ -41,6 +41,7 @@ pub(crate) use incarnation::Incarnation;
 pub use read::ReadResult;
 pub use shardlab::rsm::Consistency;
 pub(crate) use shardlab::shardkv::Clerk;
+pub use shardlab::shardkv::ListQuery;
 pub use watch::{InvalidCursor, Watch, WatchCursor, WatchError, WatchEvent};
 
 use crate::cluster::config::NodeRole;
@@ -53,7 +54,7 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use labrpc::net::{FIRST_CLIENT, Host, HostConfig, Secret, StartError, Tls, TlsFiles, probe};
 use labrpc::{Env, NodeId};
 use shardlab::kvraft;
-use shardlab::operations::{ClusterError, SharedChanges};
+use shardlab::operations::{ClusterError, ShardFollowers};
 use shardlab::rsm::{Failure, RetryPolicy, SharedServers, TooLarge};
 use shardlab::shardmaster::{self, ConfigNum, GroupId, Refusal, ShardConfig, ShardId};
 use std::collections::BTreeMap;
@@ -185,7 +186,7 @@ pub struct Client {
     cluster: u64,
     retry_policy: RetryPolicy,
     clerks: Clerks,
-    changes: SharedChanges,
+    followers: ShardFollowers,
     /// For the client of a node's gateways: the peers that do not answer the pings of that node.
     silent: Arc<Mutex<Vec<NodeId>>>,
     recent_disks: disks::RecentDiskReports,
@@ -287,7 +288,7 @@ impl Client {
             cluster,
             retry_policy: RetryPolicy { deadline: options.timeout, ..RetryPolicy::default() },
             clerks: Clerks::default(),
-            changes: SharedChanges::default(),
+            followers: ShardFollowers::default(),
             silent: Arc::default(),
             recent_disks: Default::default(),
             incarnation: OnceLock::new(),
@@ -350,7 +351,7 @@ impl Client {
 
     /// Returns the first `limit` keys with a prefix and their values, and whether there are more
     /// keys. Returns at most 1,024 keys, and fewer if the values are large. The scan is atomic
-    /// within each shard, but reads the shards one after another.
+    /// within each shard, but reads different groups at different times.
     ///
     /// # Errors
     /// [`ClientError::ReadTimeout`], [`ClientError::NoOwner`] or [`ClientError::Write`].
@@ -373,7 +374,30 @@ impl Client {
         after: Option<Bytes>,
         limit: u64,
     ) -> Result<(Vec<(Bytes, Bytes)>, bool), ClientError> {
-        let found = self.take_clerk(Purpose::Read).scan_after(prefix, after, limit).await;
+        self.list(ListQuery::new(prefix, after, limit)).await
+    }
+
+    /// Like [`Client::scan_after`], but returns only the keys. No value is read or sent.
+    ///
+    /// # Errors
+    /// As for [`Client::scan`].
+    pub async fn scan_keys(
+        &self,
+        prefix: impl Into<Bytes>,
+        after: Option<Bytes>,
+        limit: u64,
+    ) -> Result<(Vec<Bytes>, bool), ClientError> {
+        let query = ListQuery { keys_only: true, ..ListQuery::new(prefix, after, limit) };
+        let (items, more) = self.list(query).await?;
+        Ok((items.into_iter().map(|(key, _)| key).collect(), more))
+    }
+
+    /// Like [`Client::scan`], with all options.
+    ///
+    /// # Errors
+    /// As for [`Client::scan`].
+    pub async fn list(&self, query: ListQuery) -> Result<(Vec<(Bytes, Bytes)>, bool), ClientError> {
+        let found = self.take_clerk(Purpose::Read).list(query).await;
         match found {
             Ok(found) => Ok((found.items, found.more)),
             Err(failure) => Err(self.read_error(failure).await),
