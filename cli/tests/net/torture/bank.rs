@@ -133,7 +133,7 @@ async fn transfer_guarded(client: &Client, pair: &[Bytes], amount: i64) -> bool 
     let Some(found) = read(client, pair).await else { return false };
     let mut txn = Txn::default();
     for ((key, found), by) in pair.iter().zip(found).zip([-amount, amount]) {
-        let value = (balance(&found) + by).to_string().into();
+        let value = (balance(&found) + by).to_string();
         txn.guards.push(KeyGuard { key: key.clone(), revision: found.before.unwrap().revision });
         txn.ops.push(TxnOp::new(key.clone(), OpKind::set(value)));
     }
