@@ -4,6 +4,7 @@
 //! too many sessions evicts some, even if their clerks still write. Therefore reads have
 //! separate clerks. These open a session only to lock keys of several groups that keep changing.
 
+use shardlab::rsm::RetryPolicy;
 use shardlab::shardkv::Clerk;
 use shardlab::shardmaster::{GroupId, ShardConfig, ShardId, shard_of};
 use std::ops::{Deref, DerefMut};
@@ -64,7 +65,12 @@ impl Clerks {
             Purpose::Read => self.lock().readers.pop(),
             Purpose::Write => self.lock().writers.pop(),
         };
-        BusyClerk { clerk: Some(idle.unwrap_or_else(|| Box::new(create()))), purpose, clerks: self }
+        BusyClerk {
+            clerk: Some(idle.unwrap_or_else(|| Box::new(create()))),
+            purpose,
+            clerks: self,
+            usual_policy: None,
+        }
     }
 
     /// Notes the configuration of a clerk that never becomes idle.
@@ -96,6 +102,8 @@ pub(super) struct BusyClerk<'a> {
     clerk: Option<Box<Clerk>>,
     purpose: Purpose,
     clerks: &'a Clerks,
+    /// The policy to restore, if the operation has its own.
+    pub usual_policy: Option<RetryPolicy>,
 }
 
 impl Deref for BusyClerk<'_> {
@@ -114,7 +122,10 @@ impl DerefMut for BusyClerk<'_> {
 
 impl Drop for BusyClerk<'_> {
     fn drop(&mut self) {
-        let Some(clerk) = self.clerk.take() else { return };
+        let Some(mut clerk) = self.clerk.take() else { return };
+        if let Some(policy) = self.usual_policy {
+            clerk.set_retry_policy(policy);
+        }
         let mut idle = self.clerks.lock();
         idle.learn_from(&clerk);
         let (idle, max) = match self.purpose {

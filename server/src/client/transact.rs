@@ -7,6 +7,7 @@ use kvapi::{OpKind, OpResult, OpStatus, Ttl, Txn, TxnOp, TxnReply};
 use shardlab::rsm::{Failure, RetryPolicy};
 use shardlab::shardkv::Clerk;
 use shardlab::shardmaster::ShardConfig;
+use std::ops::DerefMut;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -69,9 +70,12 @@ impl Client {
         Clerk::new(self.host.env(), self.masters.clone(), self.retry_policy)
     }
 
-    /// Changes the total time for each operation of such a clerk.
-    pub(crate) fn set_timeout_of(&self, clerk: &mut Clerk, timeout: Duration) {
+    /// Lends an idle clerk for [`Client::try_transact_with`], which gives up after `timeout`.
+    pub(crate) fn lend_clerk(&self, timeout: Duration) -> impl DerefMut<Target = Clerk> {
+        let mut clerk = self.take_clerk(Purpose::Write);
+        clerk.usual_policy = Some(self.retry_policy);
         clerk.set_retry_policy(RetryPolicy { deadline: timeout, ..self.retry_policy });
+        clerk
     }
 
     /// Executes a batch or a prefix of it, or returns `None` if it is blocked: see

@@ -92,6 +92,12 @@ impl ClientLimits {
         ClientLimits { connections: connection_limit(kinds * SHARE_OF_DESCRIPTORS, most), ..self }
     }
 
+    /// The node's share of the sessions of a shard that the writes of all nodes leave. It is for
+    /// the lanes of Redis and memcached.
+    pub(crate) fn lane_sessions(&self) -> usize {
+        self.writes / 3
+    }
+
     /// Creates one permit for each scan that may be in progress.
     pub fn scan_permits(&self) -> Semaphore {
         Semaphore::new(self.scans)
@@ -150,9 +156,10 @@ mod tests {
         for nodes in 1..=512 {
             let sessions = nodes * ClientLimits::for_cluster(nodes).writes;
             assert!(sessions as u64 <= GroupSettings::default().sessions, "{nodes} nodes");
-            // For Redis and memcached, each node has one more session in each shard.
-            let with_lanes = (sessions + nodes) as u64;
-            assert!(nodes > 341 || with_lanes <= GroupSettings::default().sessions, "{nodes}");
+            // For Redis and memcached, each node needs at least three more in each shard.
+            let of_lanes = nodes * ClientLimits::for_cluster(nodes).lane_sessions().max(3);
+            let with_lanes = (sessions + of_lanes) as u64;
+            assert!(nodes > 85 || with_lanes <= GroupSettings::default().sessions, "{nodes}");
         }
     }
 }

@@ -51,7 +51,8 @@ impl WriteTurns {
         })
     }
 
-    async fn next(&self, group: Option<GroupId>) -> Turn<'_> {
+    /// Like [`WriteTurns::wait`], but without a time limit.
+    pub(crate) async fn next(&self, group: Option<GroupId>) -> Turn<'_> {
         let queue = self.lock().entry(group).or_default().queue.clone();
         let _first = queue.lock().await;
         loop {
@@ -76,7 +77,7 @@ impl WriteTurns {
 }
 
 /// The turn of a write, which ends when this value is dropped.
-pub(super) struct Turn<'a> {
+pub(crate) struct Turn<'a> {
     turns: &'a WriteTurns,
     group: Option<GroupId>,
 }

@@ -6,7 +6,7 @@ use super::lanes::Lanes;
 use super::topology::Topology;
 use crate::client::ClientError;
 use crate::gateway::Context;
-use crate::gateway::http::Access;
+use crate::gateway::http::{Access, ClientLimits};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use kvapi::Txn;
@@ -28,8 +28,13 @@ pub struct NodeStore {
 
 impl NodeStore {
     /// Starts the lanes, and the updates of the topology and the clock in `tasks`.
-    pub fn start(context: Arc<Context>, shards: u32, tasks: &mut JoinSet<()>) -> NodeStore {
-        let lanes = Lanes::start(context.clone(), shards);
+    pub fn start(
+        context: Arc<Context>,
+        shards: u32,
+        limits: ClientLimits,
+        tasks: &mut JoinSet<()>,
+    ) -> NodeStore {
+        let lanes = Lanes::start(context.clone(), shards, limits.lane_sessions());
         let topology = Arc::new(Topology::new(context.own.clone(), shards));
         tasks.spawn(topology.clone().update_on_demand(context.clone()));
         let clock = Arc::new(GroupClock::new(context.clone()));

@@ -5,15 +5,18 @@
 //! other, because a connection waits for one window before it submits the next.
 //!
 //! A lane does not wait long for a locked key. It hands the blocked window back, which is then
-//! retried alone, with one of the lane's spare clerks.
+//! retried alone. Such a retry takes a turn and a clerk like a write over HTTP, and so needs no
+//! further session.
 
 use super::attempt::{self, Attempt, BatchResult};
-use crate::client::{Clerk, Client};
+use crate::client::Client;
+use crate::gateway::Context;
 use kvapi::{MAX_BATCH_BYTES, MAX_BATCH_OPS, Txn, TxnReply};
+use shardlab::shardmaster::GroupId;
 use std::collections::VecDeque;
 use std::pin::{Pin, pin};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -21,9 +24,8 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 /// A lane whose batch has been in flight this long is *stalled*. It then looks for windows that
 /// have reached their deadlines, at the same interval.
 pub const STALL_TIME: Duration = Duration::from_millis(100);
-/// How many windows of a lane are retried at a time. Each clerk has a session, and a shard evicts
-/// sessions if it has too many.
-const SPARE_CLERKS: usize = 8;
+/// How many windows of a lane are retried at a time, so that one locked key cannot take all turns.
+const MAX_RETRIES: usize = 8;
 /// The pause between two retries doubles from the first of these to the second.
 const RETRY_PAUSES: [Duration; 2] = [Duration::from_millis(1), Duration::from_millis(128)];
 /// No retry begins with less time left. A server may hold a blocked transaction for a while, and a
@@ -70,13 +72,12 @@ struct SentWindow {
 
 /// The end of a lane that connections use.
 pub struct Lane {
+    pub reach: Reach,
     arrivals: mpsc::UnboundedSender<QueuedWindow>,
     is_stalled: Arc<AtomicBool>,
     /// See [`super::memory::WindowMemory::reserve`].
     pub queued_bytes: AtomicUsize,
-    /// The idle ones of the clerks for retries.
-    spare_clerks: Mutex<Vec<Clerk>>,
-    /// One permit for each of [`SPARE_CLERKS`].
+    /// One permit for each of [`MAX_RETRIES`].
     retries: Semaphore,
 }
 
@@ -84,11 +85,11 @@ impl Lane {
     pub fn new(reach: Reach) -> (Lane, LaneBacklog) {
         let (sender, arrivals) = mpsc::unbounded_channel();
         let lane = Lane {
+            reach,
             arrivals: sender,
             is_stalled: Arc::default(),
             queued_bytes: AtomicUsize::new(0),
-            spare_clerks: Mutex::default(),
-            retries: Semaphore::new(SPARE_CLERKS),
+            retries: Semaphore::new(MAX_RETRIES),
         };
         let is_stalled = lane.is_stalled.clone();
         (
@@ -114,21 +115,26 @@ impl Lane {
         async { result.await.expect("a lane answers each window, and outlives the connections") }
     }
 
-    /// Sends a window without others until it is no longer blocked, or its time is up.
-    pub async fn send_alone(&self, client: &Client, window: &[Txn], deadline: Instant) -> Attempt {
+    /// Sends a window without others until it is no longer blocked, or its time is up. `group` is
+    /// `None` if it has no single known owner.
+    pub async fn send_alone(
+        &self,
+        Context { client, turns, .. }: &Context,
+        window: &[Txn],
+        group: Option<GroupId>,
+        deadline: Instant,
+    ) -> Attempt {
         let [mut pause, longest_pause] = RETRY_PAUSES;
         let last_start = deadline - RETRY_TIME;
+        let take_turn = || async { (self.retries.acquire().await, turns.next(group).await) };
         while Instant::now() < last_start
-            && let Ok(permit) = timeout_at(last_start, self.retries.acquire()).await
+            && let Ok(turn) = timeout_at(last_start, take_turn()).await
         {
-            let idle = labrpc::lock(&self.spare_clerks).pop();
-            let mut clerk = idle.unwrap_or_else(|| client.create_clerk());
             // A clerk that gives up by itself may know that nothing was executed.
-            client.set_timeout_of(&mut clerk, deadline - Instant::now());
+            let mut clerk = client.lend_clerk(deadline - Instant::now());
             let sending = attempt::send(client, &mut clerk, window.into());
             let result = timeout_at(deadline + STALL_TIME, sending).await;
-            labrpc::lock(&self.spare_clerks).push(clerk);
-            drop(permit);
+            drop((clerk, turn));
             match result {
                 Ok(Ok(None)) => sleep(pause).await,
                 Ok(Ok(Some(replies))) => {

@@ -28,9 +28,6 @@ use tokio::time::Instant;
 /// Every window has a result after this time. redis-py sends a command again if it has no reply
 /// after 5 s, and the command would then be executed twice.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(4);
-/// The most lanes for sets of several groups. Further sets share the lanes of [`GroupSet::ALL`].
-/// No lane ever ends, because its successor would need new sessions.
-const MAX_SPANNING_LANES: usize = 32;
 
 const LANE_IS_FULL: &str = "this node has too many requests in progress; retry later";
 const STILL_BLOCKED: &str =
@@ -68,18 +65,24 @@ struct LaneName {
 pub struct Lanes {
     context: Arc<Context>,
     of_shards: Vec<Lane>,
+    /// No lane ever ends, because its successor would need a new session.
     of_groups: Mutex<BTreeMap<LaneName, Arc<Lane>>>,
+    /// The most lanes for sets of several groups. Further sets share those of [`GroupSet::ALL`].
+    max_spanning: usize,
     /// One for each lane. They end when this is dropped.
     tasks: Mutex<JoinSet<()>>,
     memory: WindowMemory,
 }
 
 impl Lanes {
-    pub fn start(context: Arc<Context>, shards: u32) -> Lanes {
+    /// The lanes should have at most `sessions` sessions in each shard.
+    pub fn start(context: Arc<Context>, shards: u32, sessions: usize) -> Lanes {
         let mut lanes = Lanes {
             context,
             of_shards: Vec::new(),
             of_groups: Mutex::default(),
+            // The shard's own lane has one, and so have the two lanes for all groups.
+            max_spanning: sessions.saturating_sub(3),
             tasks: Mutex::default(),
             memory: WindowMemory::default(),
         };
@@ -105,7 +108,7 @@ impl Lanes {
         }
         let spans = |name: &LaneName| name.groups.len() > 1;
         let reach = if spans(&name) { Reach::SeveralGroups } else { Reach::OneGroup };
-        if spans(&name) && lanes.keys().filter(|it| spans(it)).count() >= MAX_SPANNING_LANES {
+        if spans(&name) && lanes.keys().filter(|it| spans(it)).count() >= self.max_spanning {
             name.groups = GroupSet::ALL;
         }
         lanes.entry(name).or_insert_with(|| Arc::new(self.start_lane(reach))).clone()
@@ -183,8 +186,10 @@ impl Lanes {
         deadline: Instant,
     ) -> Vec<TxnResult> {
         let client = &self.context.client;
+        let first_key = window[0].keys().next().filter(|_| lane.reach == Reach::OneGroup);
+        let group = first_key.and_then(|key| client.locate(key)).map(|(_, group)| group);
         if attempt == Attempt::Blocked {
-            attempt = lane.send_alone(client, window, deadline).await;
+            attempt = lane.send_alone(&self.context, window, group, deadline).await;
         }
         if attempt != Attempt::OutOfSpace {
             return results_of(attempt, window.len());
@@ -193,7 +198,7 @@ impl Lanes {
         let others = Vec::from_iter(window.iter().filter(|txn| !adds_data(txn)).cloned());
         let mut of_others = match others.len() {
             0 => Vec::new(),
-            len => results_of(lane.send_alone(client, &others, deadline).await, len),
+            len => results_of(lane.send_alone(&self.context, &others, group, deadline).await, len),
         }
         .into_iter();
         let mut refusal = BackendError::no_room();

@@ -51,7 +51,7 @@ impl Ports {
         let Ports { redis, memcached, discovery, redirects, shards, limits } = self;
         // These tasks outlive the connections, which may wait for them.
         let mut background = JoinSet::new();
-        let store = Arc::new(NodeStore::start(context.clone(), shards, &mut background));
+        let store = Arc::new(NodeStore::start(context.clone(), shards, limits, &mut background));
         let budget = Arc::new(PortBudget::new(context, limits));
         let mut listeners = JoinSet::new();
         if let Some((port, access)) = redis {
