@@ -31,18 +31,18 @@ pub(crate) struct Window {
 
 impl Window {
     /// Adds a transaction that is within the limits of a batch.
-    pub fn push(&mut self, txn: Txn) {
+    pub(crate) fn push(&mut self, txn: Txn) {
         self.ops += txn.op_count();
         self.bytes += txn.size();
         self.pending.push(txn);
     }
 
-    pub fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.ops >= WINDOW_OPS || self.bytes >= WINDOW_BYTES
     }
 
     /// Gets results for the first pending transactions, unless earlier results are still unused.
-    pub async fn execute(&mut self, backend: &dyn Backend) {
+    pub(crate) async fn execute(&mut self, backend: &dyn Backend) {
         if self.has_result() || self.pending.is_empty() {
             return;
         }
@@ -65,12 +65,12 @@ impl Window {
         }
     }
 
-    pub fn has_result(&self) -> bool {
+    pub(crate) fn has_result(&self) -> bool {
         self.results.len() > 0
     }
 
     /// The result of the oldest transaction; `None` if it has not been executed.
-    pub fn take_result(&mut self) -> Option<TxnResult> {
+    pub(crate) fn take_result(&mut self) -> Option<TxnResult> {
         let result = self.results.next();
         if !self.has_result() {
             self.results = Default::default();
@@ -81,7 +81,7 @@ impl Window {
 
     /// Turns the only transaction that is left, which has these operations and a result, into one
     /// transaction for each operation. Those that the store could not execute together are pending.
-    pub fn separate(&mut self, ops: Vec<TxnOp>) {
+    pub(crate) fn separate(&mut self, ops: Vec<TxnOp>) {
         let results = match self.results.next().expect("the transaction has a result") {
             Ok(TxnReply::Committed(all)) => {
                 let done = all.into_iter().take_while(|it| it.status != OpStatus::ReplyTooLarge);

@@ -193,7 +193,6 @@ fn other_event(event: &Event) -> Option<String> {
         | Event::LogLost { .. }
         | Event::Repaired { .. }
         | Event::SessionEvicted { .. }
-        | Event::TransactionPart { .. }
         | Event::SessionExpired { .. } => return None,
         Event::Halted { why } => format!("halts: {why}"),
         Event::EntriesLost { server, last, acknowledged } => format!(

@@ -9,7 +9,7 @@ use protocols::{BackendError, TxnResult};
 
 /// How an attempt has ended.
 #[derive(PartialEq, Eq, Debug)]
-pub enum Attempt {
+pub(super) enum Attempt {
     /// The results of the first transactions, at least one. The others were not executed.
     Finished(Vec<TxnResult>),
     /// Nothing was executed, for example because a key is locked. The cause may lie in another
@@ -20,10 +20,10 @@ pub enum Attempt {
 }
 
 /// The replies to the first transactions of a batch; `None` if the batch is blocked.
-pub type BatchResult = Result<Option<Vec<TxnReply>>, ClientError>;
+pub(super) type BatchResult = Result<Option<Vec<TxnReply>>, ClientError>;
 
 /// Sends a batch to the cluster.
-pub async fn send(client: &Client, clerk: &mut Clerk, mut batch: Vec<Txn>) -> BatchResult {
+pub(super) async fn send(client: &Client, clerk: &mut Clerk, mut batch: Vec<Txn>) -> BatchResult {
     // The clients of memcached keep the revisions of values, also through a restore.
     let incarnation = client.incarnation().await?;
     batch.iter_mut().for_each(|txn| incarnation.resolve_uniques(txn));
@@ -34,7 +34,7 @@ pub async fn send(client: &Client, clerk: &mut Clerk, mut batch: Vec<Txn>) -> Ba
 
 impl Attempt {
     /// The attempt of a window whose batch has failed.
-    pub fn failed(window: &[Txn], error: &ClientError) -> Attempt {
+    pub(super) fn failed(window: &[Txn], error: &ClientError) -> Attempt {
         match error {
             ClientError::TooLarge(it) if it.is_lack_of_room() => Attempt::OutOfSpace,
             _ if error.refuses_first_transaction() => {
@@ -46,7 +46,7 @@ impl Attempt {
     }
 
     /// The attempt of a window that may have reached the cluster, and got no reply.
-    pub fn unanswered(window: &[Txn]) -> Attempt {
+    pub(super) fn unanswered(window: &[Txn]) -> Attempt {
         let error = |txn: &Txn| match txn.is_read_only() {
             true => BackendError::NotExecuted(describe(&ClientError::ReadTimeout)),
             false => BackendError::Unknown,
@@ -54,13 +54,13 @@ impl Attempt {
         Attempt::Finished(window.iter().map(error).map(Err).collect())
     }
 
-    pub fn not_executed(window: &[Txn], reason: &str) -> Attempt {
+    pub(super) fn not_executed(window: &[Txn], reason: &str) -> Attempt {
         Attempt::Finished(vec![Err(BackendError::NotExecuted(reason.into())); window.len()])
     }
 }
 
 /// The reason for a [`BackendError::NotExecuted`], whose text adds the first words.
-pub fn describe(error: &ClientError) -> String {
+pub(super) fn describe(error: &ClientError) -> String {
     let text = error.to_string();
     text.trim_start_matches("not executed: ").trim_start_matches("outcome unknown: ").into()
 }

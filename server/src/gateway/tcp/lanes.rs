@@ -62,7 +62,7 @@ struct LaneName {
 }
 
 /// The lanes of a node.
-pub struct Lanes {
+pub(super) struct Lanes {
     context: Arc<Context>,
     of_shards: Vec<Lane>,
     /// No lane ever ends, because its successor would need a new session.
@@ -76,7 +76,7 @@ pub struct Lanes {
 
 impl Lanes {
     /// The lanes should have at most `sessions` sessions in each shard.
-    pub fn start(context: Arc<Context>, shards: u32, sessions: usize) -> Lanes {
+    pub(super) fn start(context: Arc<Context>, shards: u32, sessions: usize) -> Lanes {
         let mut lanes = Lanes {
             context,
             of_shards: Vec::new(),
@@ -90,7 +90,7 @@ impl Lanes {
         lanes
     }
 
-    pub fn shards(&self) -> u32 {
+    pub(super) fn shards(&self) -> u32 {
         self.of_shards.len() as u32
     }
 
@@ -120,7 +120,11 @@ impl Lanes {
     }
 
     /// See [`protocols::Backend::execute`]. `interface` names the protocol in the metrics.
-    pub async fn execute(&self, mut window: Vec<Txn>, interface: &'static str) -> BatchOutcome {
+    pub(super) async fn execute(
+        &self,
+        mut window: Vec<Txn>,
+        interface: &'static str,
+    ) -> BatchOutcome {
         let since = Instant::now();
         let observer = RequestObserver { context: &self.context, interface };
         let is_read_only = window.iter().all(Txn::is_read_only);

@@ -19,7 +19,7 @@ const MAX_UNREAD: usize = 256 << 20;
 const SMALL_RESULTS: usize = 256 << 10;
 
 /// The memory that all connections of a node share.
-pub struct WindowMemory {
+pub(super) struct WindowMemory {
     /// The bytes of all windows without a result.
     queued: AtomicUsize,
     /// One permit for each byte of [`MAX_UNREAD`].
@@ -27,7 +27,7 @@ pub struct WindowMemory {
 }
 
 /// Counts a window in its lane and in its node until it is dropped.
-pub struct QueuedBytes<'a> {
+pub(super) struct QueuedBytes<'a> {
     counters: [&'a AtomicUsize; 2],
     bytes: usize,
 }
@@ -46,7 +46,7 @@ impl Default for WindowMemory {
 
 impl WindowMemory {
     /// Counts a window here and in `in_lane`. Returns `None` if that would exceed a limit.
-    pub fn reserve<'a>(
+    pub(super) fn reserve<'a>(
         &'a self,
         in_lane: &'a AtomicUsize,
         window: &[Txn],
@@ -60,7 +60,7 @@ impl WindowMemory {
 
     /// Counts the values of the results until the returned reservation is dropped. If that
     /// would exceed the limit, replaces each result that has values with an error.
-    pub fn hold(&self, window: &[Txn], results: &mut [TxnResult]) -> Option<Box<dyn Send>> {
+    pub(super) fn hold(&self, window: &[Txn], results: &mut [TxnResult]) -> Option<Box<dyn Send>> {
         let bytes: usize = results.iter().map(value_bytes).sum();
         if bytes < SMALL_RESULTS {
             return None;
