@@ -10,7 +10,9 @@ const CROSSSLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot: 
                          in `{user7}.name` and `{user7}.mail`, or turn off redirects";
 
 /// Checks the size of each key.
-pub fn check_key_sizes<'a>(mut keys: impl Iterator<Item = &'a [u8]>) -> Result<(), ErrorLine> {
+pub(super) fn check_key_sizes<'a>(
+    mut keys: impl Iterator<Item = &'a [u8]>,
+) -> Result<(), ErrorLine> {
     match keys.any(|key| key.len() > MAX_KEY) {
         true => Err(ErrorLine::too_large("key", MAX_KEY, "bytes")),
         false => Ok(()),
@@ -21,7 +23,7 @@ pub fn check_key_sizes<'a>(mut keys: impl Iterator<Item = &'a [u8]>) -> Result<(
 /// asked the right node.
 ///
 /// Redis Cluster demands one slot. One shard suffices here, because a shard moves as a whole.
-pub fn check_keys<'a>(
+pub(super) fn check_keys<'a>(
     mut keys: impl Iterator<Item = &'a [u8]> + Clone,
     backend: &dyn Backend,
     options: RedisOptions,
