@@ -30,6 +30,9 @@ impl<M: StateMachine> Driver<M> {
             *timer = self.env.sleep(INTERVAL);
         }
         let reads = self.reads.count + self.follower_reads.count;
+        // A server that was removed from its group never learns how a transaction has ended.
+        let (_, is_leader) = self.node.state();
+        let open = if is_leader { self.replica.machine().open_transaction_count() } else { 0 };
         let shown = &mut labrpc::lock(shown).of_service;
         shown.clear();
         shown.extend([
@@ -37,7 +40,7 @@ impl<M: StateMachine> Driver<M> {
             ("proposals", self.proposals.len() + self.waiters.len()),
             ("reads", reads + self.queued_barrier_reads.len()),
             ("held requests", self.held.len() + self.locked.len()),
-            ("open transactions", self.replica.machine().open_transaction_count()),
+            ("open transactions", open),
             ("admitted commands", self.admission.unapplied.len()),
             ("background commands", self.reconciling.in_log + self.reconciling.waiting.len()),
             ("reservations of room", self.admission.room.has_claim().into()),

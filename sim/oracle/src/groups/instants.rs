@@ -11,6 +11,7 @@ use history::Key;
 use kvapi::Txn;
 use sim_model::BackupKey;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound::{Excluded, Unbounded};
 use std::ops::Range;
 
 /// With more parts whose home a backup lacks, it would take too long to try all their verdicts.
@@ -48,7 +49,10 @@ pub(super) fn matching_instants(
         let is_before_next = |at: &&StorePoint| writes.get(next).is_none_or(|(_, it)| *at < it);
         let pending = parts.iter().filter(|part| part.pending.contains(&start));
         let (orphans, known): (Vec<_>, Vec<_>) = pending.partition(|part| part.is_orphan);
-        let states = points.range(from..).take_while(is_before_next).flat_map(|at| {
+        // A write that changes nothing has no point of its own.
+        let from = from.max(first);
+        let reached = [&from].into_iter().chain(points.range((Excluded(from), Unbounded)));
+        let states = reached.take_while(is_before_next).flat_map(|at| {
             (0..1_u32 << orphans.len().min(MAX_ORPHANS)).map(move |chosen| (*at, chosen))
         });
         for (at, chosen) in states {
