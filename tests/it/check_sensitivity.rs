@@ -69,6 +69,11 @@ const SECONDARY_CHECKS: &[SecondaryCheck] = &[
         reason: "only the adapters of libraries report their members; it detects a bug of openraft",
     },
     SecondaryCheck {
+        check: "atomic-commit",
+        detects: None,
+        reason: "the bugs of two-phase commit have no scenario; the swarms of shardkv detect them",
+    },
+    SecondaryCheck {
         check: "message-count",
         detects: None,
         reason: "a limit of single scenarios; a planted bug that sends more messages is also too slow",

@@ -70,6 +70,7 @@ fn store_command(request: &[u8]) -> Option<&'static str> {
             StoreWrite::Cas => "cas",
             StoreWrite::Batch => "batch",
         }),
+        Request::ApplyIdempotent(StoreCommand::Txn) => Some("commit_step"),
         Request::Query(query) | Request::ReplicaQuery { query, .. } => match query {
             StoreQuery::Get => Some("get"),
             StoreQuery::Scan | StoreQuery::ScanAfter | StoreQuery::List => Some("scan"),
@@ -118,9 +119,11 @@ fn of_write(reply: StoreReply) -> &'static str {
         StoreReply::Done((_, written)) => match written {
             WriteReply::Written | WriteReply::Deleted(true) | WriteReply::Batch => "ok",
             WriteReply::Deleted(false) => "not_found",
+            WriteReply::NotServed => "redirected",
             WriteReply::CasFailed => "condition_failed",
-            WriteReply::TooLarge | WriteReply::TokenReused => "refused",
+            WriteReply::TooLarge | WriteReply::TokenReused | WriteReply::Ticked => "refused",
         },
+        StoreReply::Parts => "ok",
         StoreReply::WrongGroup => "redirected",
         StoreReply::NotReady => "unavailable",
         StoreReply::Changed | StoreReply::CrossShard => "refused",
@@ -144,7 +147,7 @@ fn of_change(reply: MasterReply) -> &'static str {
     }
 }
 
-/// The start of a `GroupCommand`. Clients send only the first and the last variant.
+/// The start of a `GroupCommand`. Clients send only `Client`, `ClientOnce` and `Txn`.
 #[derive(Deserialize)]
 enum StoreCommand {
     Client(StoreWrite),
@@ -154,6 +157,11 @@ enum StoreCommand {
     ConfirmDeletion,
     /// With the token of the command.
     ClientOnce((Bytes, StoreWrite)),
+    Ticks,
+    Upgrade,
+    StampedTicks,
+    StampedWrite,
+    Txn,
 }
 
 /// The start of a `KvCommand`.
@@ -174,6 +182,7 @@ enum StoreReply {
     NotReady,
     Changed,
     CrossShard,
+    Parts,
 }
 
 /// The start of a [`shardlab::kvraft::KvReply`].
@@ -186,6 +195,8 @@ enum WriteReply {
     TooLarge,
     TokenReused,
     Batch,
+    Ticked,
+    NotServed,
 }
 
 /// The start of a [`shardkv::GroupQuery`].
@@ -286,6 +297,7 @@ mod tests {
                 ("cas", "condition_failed"),
             ),
             (KvCommand::Batch(Vec::new()), KvReply::Batch(Vec::new()), ("batch", "ok")),
+            (KvCommand::Batch(Vec::new()), KvReply::NotServed, ("batch", "redirected")),
         ];
         for (command, reply, expected) in cases {
             let reply = GroupReply::Done(Executed { group: GroupId(70_000), reply });
@@ -297,6 +309,12 @@ mod tests {
                 assert_eq!(described(request, response.clone()), Some(expected));
             }
         }
+        let (id, step) =
+            (shardkv::TxnId { session: SessionId(1), seq: 2 }, shardkv::TxnStep::Forget);
+        let step = shardkv::TxnCommand { id, shards: Vec::new(), step, stamp: None };
+        let done = Response::Done { index: Index(3), reply: GroupReply::Parts(Vec::new()) };
+        let request = Request::ApplyIdempotent(GroupCommand::Txn(step));
+        assert_eq!(described(request, done), Some(("commit_step", "ok")));
     }
 
     #[test]
