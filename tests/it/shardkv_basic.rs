@@ -197,10 +197,11 @@ fn a_client_with_a_short_deadline_finds_the_new_owner_after_the_old_owner_crashe
             .await;
         store.configure(|clerk| join(clerk, 2)).await;
         store.configure(|clerk| leave(clerk, 1)).await;
-        store
-            .client(RetryPolicy::default(), |mut clerk| async move { clerk.get("a").await })
-            .await
-            .unwrap();
+        // The old owner serves the key until it has adopted the configuration.
+        let await_move = |mut clerk: Clerk| async move {
+            while clerk.read("a").await.unwrap().0.group != GroupId(2) {}
+        };
+        store.client(RetryPolicy::default(), await_move).await;
         store.crash(&lab, &servers_of(1));
         let reads = store
             .client(impatient, |_| async move { [clerk.get("a").await, clerk.get("a").await] })
