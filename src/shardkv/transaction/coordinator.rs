@@ -4,8 +4,8 @@
 //! verdict, it knows that the transaction has no effect, and can try again under a new id.
 //!
 //! The first attempt prepares all groups at once, and gives up if a key is locked. The second one
-//! waits for locks, and so prepares the groups in ascending order, which prevents a deadlock. Clerks
-//! with different configurations can disagree about that order. Their waits then time out.
+//! waits for locks, and so prepares the groups in ascending order, which prevents a deadlock.
+//! Clerks with different configurations can disagree about that order. Their waits then time out.
 
 use super::message::{Part, PartReply, TxnCommand, TxnId, TxnPlan, TxnStep, Verdict};
 use super::parts::Divided;

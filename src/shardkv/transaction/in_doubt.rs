@@ -1,8 +1,8 @@
 //! Finishes the open transactions in copies of shards, for a backup.
 //!
-//! If the copies show one instant, a prepared part is committed exactly if its home has the verdict.
-//! After the loss of a group, the home may be missing, or its copy may be too old. Then it is enough
-//! that any other shard has executed its part.
+//! If the copies show one instant, a prepared part is committed exactly if its home has the
+//! verdict. After the loss of a group, the home may be missing, or its copy may be too old. Then it
+//! is enough that any other shard has executed its part.
 
 use super::locks::Stage;
 use super::message::{PartReply, TxnId};

@@ -21,7 +21,8 @@ pub(crate) enum Stage {
     Prepared(Part),
     /// The home has executed its part, and keeps the verdict for the other shards.
     Committed,
-    /// No transaction, but a backup: see `operations/cut.rs`. With the entry that has set the fence.
+    /// No transaction, but a backup: see `operations/cut.rs`. With the entry that has set the
+    /// fence.
     Fence(LogPosition),
 }
 

@@ -32,7 +32,7 @@ struct StepEntry {
 
 impl ShardKv {
     /// Applies a step to those of its shards that the group serves.
-    pub(in crate::shardkv) fn apply_step(
+    pub(crate) fn apply_step(
         &mut self,
         index: Index,
         TxnCommand { id, shards, step, stamp }: &TxnCommand,
@@ -211,7 +211,7 @@ impl ShardKv {
     }
 
     /// Whether a leader should let a step wait, because the step would only meet a lock.
-    pub(in crate::shardkv) fn is_step_blocked(&self, command: &TxnCommand) -> bool {
+    pub(crate) fn is_step_blocked(&self, command: &TxnCommand) -> bool {
         let shards = command.shards.iter().map(|shard| self.shard(*shard));
         match &command.step {
             TxnStep::Prepare { parts, waits, .. } => shards.zip(parts).any(|(shard, part)| {
@@ -226,7 +226,7 @@ impl ShardKv {
     }
 
     /// The shards in which a step may give a key a new TTL.
-    pub(in crate::shardkv) fn shards_with_new_ttls(&self, command: &TxnCommand) -> Vec<ShardId> {
+    pub(crate) fn shards_with_new_ttls(&self, command: &TxnCommand) -> Vec<ShardId> {
         let (TxnStep::Decide(Verdict::Commit) | TxnStep::Finish(Verdict::Commit)) = command.step
         else {
             return Vec::new();

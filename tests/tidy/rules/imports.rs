@@ -25,6 +25,7 @@ const PURE: &[&str] = &[
     "labrpc::VoteRefusal",
     "labrpc::Rng",
     "labrpc::Role",
+    "labrpc::PartStage",
     "labrpc::ShardChange",
     "labrpc::SourceLine",
     "labrpc::Term",

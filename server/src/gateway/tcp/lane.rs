@@ -211,7 +211,8 @@ impl LaneBacklog {
         }
     }
 
-    /// Returns a copy of as many windows as fit into a batch. The cluster may execute only a prefix.
+    /// Returns a copy of as many windows as fit into a batch. The cluster may execute only a
+    /// prefix.
     fn next_batch(&mut self, now: Instant) -> Vec<Txn> {
         self.time_out(now);
         let mut batch = Vec::with_capacity(self.waiting.len());
