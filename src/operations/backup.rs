@@ -86,7 +86,7 @@ pub enum SaveError<E> {
     NotServed(u32),
     #[error(
         "{0} still has a node of release 0.1.4, so its keys cannot be saved at the same instant as \
-         the others; finish the upgrade, or use `cluster backup` of that release"
+         the others; finish the upgrade, or add --partial to save each group at an instant of its own"
     )]
     NotUpgraded(GroupId),
     #[error("shards kept moving, or groups were too slow to save them at one instant; retry")]

@@ -173,6 +173,11 @@ impl<R: Clone + Hash + Serialize + DeserializeOwned> Sessions<R> {
         }
     }
 
+    /// The latest reply of each session.
+    pub(crate) fn replies(&self) -> impl Iterator<Item = &R> {
+        self.table.values().flat_map(|session| &session.last).map(|(_, reply)| reply)
+    }
+
     pub fn len(&self) -> usize {
         self.table.len()
     }

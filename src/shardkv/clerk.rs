@@ -415,7 +415,19 @@ impl Clerk {
                     Ok(
                         Response::RefusedByState(GroupReply::CrossShard)
                         | Response::Read { answer: GroupAnswer::CrossShard, .. },
-                    ) => return Err(Failure::CrossShard),
+                    ) => {
+                        // An earlier owner, which was upgraded, may have executed the batch.
+                        let is_batch = matches!(
+                            request,
+                            Request::Operate { command: GroupCommand::Client(_), .. }
+                        );
+                        let is_unknown = is_batch && may_be_executed;
+                        return Err(if is_unknown {
+                            Failure::Unknown
+                        } else {
+                            Failure::CrossShard
+                        });
+                    }
                     Ok(response) if !is_not_served(&response) => return Ok((group, response)),
                     // This group has an older configuration. The owner in that configuration may
                     // not have adopted the latest one either, and then it still serves the shard.

@@ -187,7 +187,10 @@ impl Shard {
     /// Whether only an upgraded group can have this shard.
     pub(super) fn needs_upgrade(&self) -> bool {
         let has_stamps = self.stamp.is_some() || self.write_stamp.is_some();
-        has_stamps || !self.forgotten.is_empty() || !self.locks.records().is_empty()
+        has_stamps
+            || !self.forgotten.is_empty()
+            || !self.locks.records().is_empty()
+            || self.sessions.replies().any(|it| it.reply == KvReply::NotServed)
     }
 
     /// The outcome of a command if it is already decided; `None` if [`Shard::apply_once`] would

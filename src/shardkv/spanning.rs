@@ -192,6 +192,11 @@ impl ShardKv {
         records.map(|(id, record)| (*id, record))
     }
 
+    pub(super) fn shards_with_record(&self, id: TxnId) -> Vec<ShardId> {
+        let has_record = |it: &ShardId| self.owned.rows()[it].locks.records().contains_key(&id);
+        self.locking.iter().copied().filter(has_record).collect()
+    }
+
     fn blocks_scan(&self, shard: ShardId, prefix: &[u8], began: Index) -> bool {
         self.shard(shard).is_some_and(|it| it.locks.blocks_scan(prefix, began))
     }

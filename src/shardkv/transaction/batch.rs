@@ -131,6 +131,11 @@ impl Clerk {
             if let Some(transacted) = self.read_across(joined, &txn, deadline).await? {
                 return Ok(Ok(transacted));
             }
+            if in_group > 0
+                && let Some(tried) = self.try_in_group(&batch[..in_group], false, deadline).await?
+            {
+                return Ok(tried);
+            }
             // Locks protect the reader from a steady stream of writes.
             joined = &joined[..1];
             txn = Divided::of(joined, count);

@@ -84,8 +84,12 @@ impl Recovery {
                     Clerk::new(self.env.clone(), self.masters.clone(), self.retry_policy);
                 // The controller may be down.
                 clerk.config = Some(machine.current().clone());
+                let mut record = record.clone();
+                if let Stage::Fence(_) = record.stage {
+                    record.plan.shards = machine.shards_with_record(id);
+                }
                 let (handle, registration) = AbortHandle::new_pair();
-                let finishing = clerk.finish_abandoned(id, record.clone(), now + TIMEOUT).boxed();
+                let finishing = clerk.finish_abandoned(id, record, now + TIMEOUT).boxed();
                 self.running.push(Abortable::new(finishing, registration));
                 *task = Some(handle);
             }

@@ -1,13 +1,19 @@
 //! Transactions whose keys are in different groups.
 
-use super::{GROUPS, SHARDS, ShardedStore, join, ms};
-use crate::world::run;
+use super::{GROUPS, GroupService, SHARDS, ShardedStore, join, ms};
+use crate::world::{Cluster, Parts, Service, run};
 use bytes::Bytes;
 use futures::future::{Either, select};
 use kvapi::{MAX_BATCH_OPS, MAX_VALUE, OpKind, Requirement, Txn, TxnOp, TxnReply};
 use labrpc::sim::{NetConditions, SimHandle};
-use shardlab::shardkv::{Clerk, Failure, RetryPolicy};
-use shardlab::shardmaster::shard_of;
+use labrpc::{Env, NodeId};
+use shardlab::raft::Node;
+use shardlab::rsm::{Observer, Request, Response, ServiceClerk, SessionId};
+use shardlab::shardkv::{
+    Bug, Clerk, Failure, GroupCommand, GroupReply, KINDS, RetryPolicy, ShardKv, TxnCommand, TxnId,
+    TxnStep,
+};
+use shardlab::shardmaster::{ShardId, shard_of};
 use std::pin::pin;
 use std::sync::Arc;
 
@@ -118,5 +124,50 @@ fn an_abandoned_transaction_ends_everywhere_in_the_same_way() {
             }
             abandoned_commits += u64::from(is_committed);
         }
+    });
+}
+
+/// A group, with a clerk that can send any request.
+struct BareGroup;
+
+impl Service for BareGroup {
+    type Clerk = ServiceClerk<ShardKv>;
+    type Bug = Bug;
+
+    async fn boot(env: Env, parts: Parts<Bug>, observer: Observer) -> Node {
+        GroupService::boot(env, parts, observer).await
+    }
+
+    fn clerk(env: Env, servers: Vec<NodeId>, patience: RetryPolicy) -> Self::Clerk {
+        ServiceClerk::new(env, servers, KINDS, patience)
+    }
+}
+
+#[test]
+fn a_leader_lifts_all_fences_of_a_backup_that_has_died_at_once() {
+    run(4, NetConditions::default(), |lab| async move {
+        let store = ShardedStore::start(&lab, 1 << 30, None);
+        store.configure(|clerk| join(clerk, 1)).await;
+        store.client(RetryPolicy::default(), async |mut clerk| values(&mut clerk).await).await;
+        let mut group = Cluster::<BareGroup>::from(&lab, 11, 3);
+        group.before_clients = 100;
+        let fence = |mut clerk: ServiceClerk<ShardKv>| async move {
+            let (id, shards) = (TxnId { session: SessionId(0), seq: 1 }, (0..SHARDS).map(ShardId));
+            let step = TxnStep::Fence { patience: ms(1_000) };
+            let fence = TxnCommand { id, shards: shards.collect(), step, stamp: None };
+            let request = Request::ApplyIdempotent(GroupCommand::Txn(fence));
+            let response = clerk.request(request, labrpc::Time::NEVER).await;
+            assert!(matches!(response, Ok(Response::Done { reply: GroupReply::Parts(_), .. })));
+        };
+        group.client_with_defaults(fence).await;
+        let began = lab.now();
+        let write_all = async |mut clerk: Clerk| {
+            for key in keys() {
+                clerk.put(key, "v").await.unwrap();
+            }
+        };
+        store.client(RetryPolicy::default(), write_all).await;
+        let waited = lab.now().since(began);
+        assert!((ms(900)..ms(2_000)).contains(&waited), "{waited:?}");
     });
 }
