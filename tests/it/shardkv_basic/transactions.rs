@@ -8,7 +8,7 @@ use kvapi::{MAX_BATCH_OPS, MAX_VALUE, OpKind, Requirement, Txn, TxnOp, TxnReply}
 use labrpc::sim::{NetConditions, SimHandle};
 use labrpc::{Env, NodeId};
 use shardlab::raft::Node;
-use shardlab::rsm::{Observer, Request, Response, ServiceClerk, SessionId};
+use shardlab::rsm::{Observer, ServiceClerk, SessionId};
 use shardlab::shardkv::{
     Bug, Clerk, Failure, GroupCommand, GroupReply, KINDS, RetryPolicy, ShardKv, TxnCommand, TxnId,
     TxnStep,
@@ -155,9 +155,8 @@ fn a_leader_lifts_all_fences_of_a_backup_that_has_died_at_once() {
             let (id, shards) = (TxnId { session: SessionId(0), seq: 1 }, (0..SHARDS).map(ShardId));
             let step = TxnStep::Fence { patience: ms(1_000) };
             let fence = TxnCommand { id, shards: shards.collect(), step, stamp: None };
-            let request = Request::ApplyIdempotent(GroupCommand::Txn(fence));
-            let response = clerk.request(request, labrpc::Time::NEVER).await;
-            assert!(matches!(response, Ok(Response::Done { reply: GroupReply::Parts(_), .. })));
+            let reply = clerk.apply_idempotent(GroupCommand::Txn(fence)).await;
+            assert!(matches!(reply, Ok((_, GroupReply::Parts(_)))));
         };
         group.client_with_defaults(fence).await;
         let began = lab.now();
