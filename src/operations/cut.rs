@@ -49,7 +49,7 @@ pub(super) struct SourceGroup {
 
 impl SourceGroup {
     /// `None` if the group does not answer.
-    pub async fn ask(
+    pub(crate) async fn ask(
         client: ClusterProcedures<'_>,
         group: GroupId,
         servers: Vec<NodeId>,
@@ -108,7 +108,11 @@ pub(super) struct Cut {
 impl Cut {
     /// Finishes the open transactions, and saves their keys. `others` are copies of further shards,
     /// of which it saves all keys.
-    pub fn finish<S: BackupSink>(self, sink: &mut S, others: Vec<Shard>) -> Result<(), S::Error> {
+    pub(crate) fn finish<S: BackupSink>(
+        self,
+        sink: &mut S,
+        others: Vec<Shard>,
+    ) -> Result<(), S::Error> {
         let saved = self.groups.iter().flat_map(|group| group.saved());
         let committed = committed_among(&Vec::from_iter(saved.map(|(_, it)| it).chain(&others)));
         let in_doubt = self
@@ -143,7 +147,7 @@ pub(super) struct CutAttempt<'a> {
 
 impl CutAttempt<'_> {
     /// `None` if the groups were not caught at one instant. The sink may then have some keys.
-    pub async fn save<S: BackupSink>(
+    pub(crate) async fn save<S: BackupSink>(
         &self,
         sink: &mut S,
         mut sources: Vec<SourceGroup>,

@@ -99,7 +99,7 @@ pub(super) enum PollOutcome {
 impl FollowerTable {
     /// Adds a watch after these revisions. It gets changes once it has joined a follower of each
     /// shard.
-    pub fn add(&mut self, prefix: Bytes, revisions: &[(ShardId, u64)]) -> WatchId {
+    pub(crate) fn add(&mut self, prefix: Bytes, revisions: &[(ShardId, u64)]) -> WatchId {
         self.last_serial += 1;
         let id = WatchId(self.last_serial);
         let place = |&(shard, received)| (shard, Place { received, ..Place::default() });
@@ -110,14 +110,14 @@ impl FollowerTable {
         id
     }
 
-    pub fn remove(&mut self, watch: WatchId) {
+    pub(crate) fn remove(&mut self, watch: WatchId) {
         self.leave_all(watch);
         self.watches.remove(&watch);
     }
 
     /// Gives a watch a follower of this shard, unless it has one or is not ready for more changes.
     /// Returns the follower if it is new, and so needs a task.
-    pub fn join(
+    pub(crate) fn join(
         &mut self,
         watch: WatchId,
         shard: ShardId,
@@ -184,14 +184,14 @@ impl FollowerTable {
     }
 
     /// The next request of a follower, or `None` if the follower has ended.
-    pub fn next_poll(&self, id: FollowerId, now: Time) -> Option<ChangePoll> {
+    pub(crate) fn next_poll(&self, id: FollowerId, now: Time) -> Option<ChangePoll> {
         let follower = self.followers.get(&id)?;
         let prefix = follower.common_prefix();
         Some(ChangePoll { follower: id, prefix, after: follower.position, asked_at: now })
     }
 
     /// Hands out an answer.
-    pub fn deliver(
+    pub(crate) fn deliver(
         &mut self,
         poll: &ChangePoll,
         page: ChangePage,
@@ -264,7 +264,7 @@ impl FollowerTable {
     }
 
     /// Ends a follower and its watches.
-    pub fn fail_all(&mut self, id: FollowerId, error: &FeedError) -> PollOutcome {
+    pub(crate) fn fail_all(&mut self, id: FollowerId, error: &FeedError) -> PollOutcome {
         self.watches_at(id).into_iter().for_each(|watch| self.fail(watch, error.clone()));
         PollOutcome::Ended
     }
@@ -277,7 +277,7 @@ impl FollowerTable {
     }
 
     /// Takes the next change of a watch. If there is none, `waker` is woken when that changes.
-    pub fn take(
+    pub(crate) fn take(
         &mut self,
         watch: WatchId,
         waker: &Waker,
@@ -295,7 +295,7 @@ impl FollowerTable {
     }
 
     /// For each shard of a watch, the revision up to which it has taken all its changes.
-    pub fn positions(&self, watch: WatchId) -> impl Iterator<Item = (ShardId, u64)> {
+    pub(crate) fn positions(&self, watch: WatchId) -> impl Iterator<Item = (ShardId, u64)> {
         self.watches[&watch].places.iter().map(|(shard, place)| match place.follower {
             _ if place.queued_bytes > 0 => (*shard, place.reported),
             Some(id) => (*shard, place.received.max(self.followers[&id].position)),
@@ -304,7 +304,7 @@ impl FollowerTable {
     }
 
     /// The worst contact with a shard of a watch. A shard that waits for the watcher is not silent.
-    pub fn contact(&self, watch: WatchId, now: Time) -> Contact {
+    pub(crate) fn contact(&self, watch: WatchId, now: Time) -> Contact {
         let mut worst = Contact { complete_at: now, heard_at: now };
         for place in self.watches[&watch].places.values() {
             let contact = match place.follower {

@@ -56,12 +56,12 @@ pub(super) struct ChangeSource {
 }
 
 impl ChangeSource {
-    pub fn table(&self) -> MutexGuard<'_, FollowerTable> {
+    pub(crate) fn table(&self) -> MutexGuard<'_, FollowerTable> {
         lock(&self.cluster.followers().0.table)
     }
 
     /// Starts the task of a follower that the table has just created.
-    pub fn start(&self, follower: FollowerId) {
+    pub(crate) fn start(&self, follower: FollowerId) {
         self.env.spawn(self.clone().follow(follower));
     }
 

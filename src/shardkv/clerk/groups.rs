@@ -24,7 +24,7 @@ pub(super) struct GroupLink {
 impl GroupLink {
     /// Like [`rsm::ServiceClerk::request_with_overtime`]. A request that servers of the previous
     /// release would not understand is refused here, unless the group is upgraded.
-    pub async fn request(
+    pub(crate) async fn request(
         &mut self,
         request: &GroupRequest,
         shard_count: u32,

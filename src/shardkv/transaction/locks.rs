@@ -50,11 +50,11 @@ pub(crate) struct Locks {
 }
 
 impl Locks {
-    pub fn records(&self) -> &BTreeMap<TxnId, Record> {
+    pub(crate) fn records(&self) -> &BTreeMap<TxnId, Record> {
         &self.records
     }
 
-    pub fn insert(&mut self, id: TxnId, plan: TxnPlan, stage: Stage, since: Index) {
+    pub(crate) fn insert(&mut self, id: TxnId, plan: TxnPlan, stage: Stage, since: Index) {
         self.remove(id);
         match &stage {
             Stage::Prepared(part) if part.txn.as_clear().is_some() => self.all_keys = Some(id),
@@ -67,7 +67,7 @@ impl Locks {
         self.records.insert(id, Record { plan, stage, since, digest });
     }
 
-    pub fn remove(&mut self, id: TxnId) -> Option<Record> {
+    pub(crate) fn remove(&mut self, id: TxnId) -> Option<Record> {
         let record = self.records.remove(&id)?;
         match &record.stage {
             Stage::Prepared(_) if self.all_keys == Some(id) => self.all_keys = None,
@@ -80,48 +80,48 @@ impl Locks {
     }
 
     /// Whether a transaction names this key, and holds its lock.
-    pub fn holds(&self, key: &[u8]) -> bool {
+    pub(crate) fn holds(&self, key: &[u8]) -> bool {
         self.keys.contains_key(key)
     }
 
-    pub fn is_fenced(&self) -> bool {
+    pub(crate) fn is_fenced(&self) -> bool {
         self.fences > 0
     }
 
-    pub fn blocks_read(&self, key: &[u8]) -> bool {
+    pub(crate) fn blocks_read(&self, key: &[u8]) -> bool {
         self.all_keys.is_some() || self.holds(key)
     }
 
-    pub fn blocks_write(&self, key: &[u8]) -> bool {
+    pub(crate) fn blocks_write(&self, key: &[u8]) -> bool {
         self.is_fenced() || self.blocks_read(key)
     }
 
     /// Whether a transaction must wait before it writes one of its keys in this shard.
-    pub fn blocks_txn(&self, txn: &Txn, key: &[u8]) -> bool {
+    pub(crate) fn blocks_txn(&self, txn: &Txn, key: &[u8]) -> bool {
         self.blocks_write(key) || !self.keys.is_empty() && txn.as_clear().is_some()
     }
 
     /// Whether a key with this prefix has been locked since the entry `began` or longer. A later
     /// lock does not matter, because its transaction was not committed when the scan began. So a
     /// steady stream of transactions cannot starve a scan.
-    pub fn blocks_scan(&self, prefix: &[u8], began: Index) -> bool {
+    pub(crate) fn blocks_scan(&self, prefix: &[u8], began: Index) -> bool {
         let from = self.keys.range::<[u8], _>((Bound::Included(prefix), Bound::Unbounded));
         let holders = from.take_while(|(key, _)| key.starts_with(prefix)).map(|(_, id)| id);
         holders.chain(&self.all_keys).any(|id| self.records[id].since <= began)
     }
 
     /// A digest that is equal for equal records, and 0 if there are none.
-    pub fn digest(&self) -> u64 {
+    pub(crate) fn digest(&self) -> u64 {
         self.sum
     }
 
     /// Appends the records to a snapshot. Appends nothing if there are none.
-    pub fn save(&self, bytes: &mut Vec<u8>) {
+    pub(crate) fn save(&self, bytes: &mut Vec<u8>) {
         self.records.iter().for_each(|record| codec::put(bytes, &record));
     }
 
     /// Decodes the bytes that [`Locks::save`] has appended.
-    pub fn load(mut bytes: &[u8]) -> Result<Locks, Malformed> {
+    pub(crate) fn load(mut bytes: &[u8]) -> Result<Locks, Malformed> {
         let mut locks = Locks::default();
         while !bytes.is_empty() {
             let (id, Record { plan, stage, since, .. }) = codec::take(&mut bytes)?;

@@ -23,7 +23,7 @@ pub(super) struct Divided {
 
 impl Divided {
     /// One transaction that has the effect of the batch. Only the first one may have guards.
-    pub fn of(batch: &[Txn], shard_count: u32) -> Divided {
+    pub(crate) fn of(batch: &[Txn], shard_count: u32) -> Divided {
         let mut ops = Vec::with_capacity(batch.iter().map(|txn| txn.ops.len()).sum());
         for txn in batch {
             // No operation may reach into the neighbouring transactions.
@@ -41,7 +41,7 @@ impl Divided {
         Divided { txn: Txn { guards: batch[0].guards.clone(), ops }, op_shards, shard_count }
     }
 
-    pub fn parts(&self) -> BTreeMap<ShardId, Part> {
+    pub(crate) fn parts(&self) -> BTreeMap<ShardId, Part> {
         let is_provisional = self.has_dependencies();
         let mut parts = BTreeMap::<ShardId, Part>::new();
         for guard in &self.txn.guards {
@@ -98,7 +98,7 @@ impl Divided {
     }
 
     /// Replaces each test and each copy with its outcome, by a trial on the deciding keys.
-    pub fn resolved(&self, deciding: &BTreeMap<Bytes, OpResult>) -> Divided {
+    pub(crate) fn resolved(&self, deciding: &BTreeMap<Bytes, OpResult>) -> Divided {
         let mut resolved = self.clone();
         let mut trial = Kv::with_copies(deciding);
         let mut previous = Bytes::new();
@@ -130,7 +130,7 @@ impl Divided {
     }
 
     /// The results of the operations in their order. `None` if a part has too few results.
-    pub fn merge<R>(&self, parts: BTreeMap<ShardId, Vec<R>>) -> Option<Vec<R>> {
+    pub(crate) fn merge<R>(&self, parts: BTreeMap<ShardId, Vec<R>>) -> Option<Vec<R>> {
         let mut parts = BTreeMap::from_iter(parts.into_iter().map(|(of, it)| (of, it.into_iter())));
         self.op_shards.iter().map(|shard| parts.get_mut(shard)?.next()).collect()
     }

@@ -38,13 +38,13 @@ pub(in crate::shardkv) struct Recovery {
 }
 
 impl Recovery {
-    pub fn new(env: Env, masters: SharedServers, retry_policy: RetryPolicy) -> Recovery {
+    pub(crate) fn new(env: Env, masters: SharedServers, retry_policy: RetryPolicy) -> Recovery {
         let running = FuturesUnordered::new();
         Recovery { env, masters, retry_policy, timer: None, open: BTreeMap::new(), running }
     }
 
     /// The steps reach the log as requests, like those of a clerk, even in the leader's own group.
-    pub fn poll(&mut self, context: &mut Context<'_>, machine: &ShardKv, is_leader: bool) {
+    pub(crate) fn poll(&mut self, context: &mut Context<'_>, machine: &ShardKv, is_leader: bool) {
         bug!(in self.env.tuning(), AbandonedLocksStay => return);
         if !is_leader || machine.open_transactions().next().is_none() && self.timer.is_none() {
             self.timer = None;

@@ -20,7 +20,7 @@ const TOTAL: i64 = OPENING_BALANCE * SHARDS as i64;
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Job {
+pub(crate) enum Job {
     /// Transfers with two counters.
     Transfer,
     /// Reads two balances, and writes new ones unless they have changed.
@@ -30,14 +30,14 @@ pub enum Job {
     Backup,
 }
 
-pub struct Bank {
+pub(crate) struct Bank {
     pub progress: Vec<Arc<Progress>>,
     workers: Vec<JoinHandle<Vec<PathBuf>>>,
 }
 
 impl Bank {
     /// Creates the accounts, and starts a client for each job.
-    pub async fn open(client: &Client, endpoints: &[String], seed: u64, dir: &Path) -> Bank {
+    pub(crate) async fn open(client: &Client, endpoints: &[String], seed: u64, dir: &Path) -> Bank {
         for account in accounts() {
             client.put(account, OPENING_BALANCE.to_string()).await.unwrap();
         }
@@ -53,7 +53,7 @@ impl Bank {
     }
 
     /// Stops the clients, and returns their backups.
-    pub async fn close(self) -> Vec<PathBuf> {
+    pub(crate) async fn close(self) -> Vec<PathBuf> {
         self.progress.iter().for_each(|it| it.stop());
         let mut backups = Vec::new();
         for worker in self.workers {
@@ -66,7 +66,7 @@ impl Bank {
 }
 
 /// Checks the accounts, and then replaces them with those of each backup. No key may be locked.
-pub async fn audit_backups(client: &Client, backups: &[PathBuf]) {
+pub(crate) async fn audit_backups(client: &Client, backups: &[PathBuf]) {
     let total = async || sum(&read(client, &accounts()).await.expect("all nodes are running"));
     assert_eq!(total().await, TOTAL);
     for file in backups {

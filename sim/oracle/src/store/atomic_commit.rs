@@ -32,11 +32,11 @@ const PER_RECORD: u64 = 80;
 const PER_OP: u64 = 16;
 
 /// The session of a coordinator, and a sequence number.
-pub type TransactionId = [u64; 2];
+pub(crate) type TransactionId = [u64; 2];
 
 /// A part that a shard has prepared, or a fence.
 #[derive(Debug)]
-pub struct Lock {
+pub(crate) struct Lock {
     pub id: TransactionId,
     /// `None` for a fence.
     pub txn: Option<Txn>,
@@ -73,7 +73,7 @@ struct Transaction {
 
 /// The steps that the shards have taken.
 #[derive(Debug, Default)]
-pub struct AtomicCommit {
+pub(crate) struct AtomicCommit {
     transactions: BTreeMap<TransactionId, Transaction>,
     /// All locks that each shard has ever had.
     locks: BTreeMap<u32, Vec<Lock>>,
@@ -84,7 +84,7 @@ pub struct AtomicCommit {
 }
 
 /// A step of a shard, when the first server applies it.
-pub struct PartStep<'a> {
+pub(crate) struct PartStep<'a> {
     pub id: TransactionId,
     pub shard: u32,
     pub stage: PartStage,
@@ -94,7 +94,7 @@ pub struct PartStep<'a> {
 
 impl AtomicCommit {
     /// Records a step at the event with this number and time. Returns the lock that it releases.
-    pub fn step(
+    pub(crate) fn step(
         &mut self,
         (event, now): (u64, Time),
         at: StorePoint,
@@ -176,19 +176,24 @@ impl AtomicCommit {
     }
 
     /// The holder of a lock that a write must wait for now.
-    pub fn blocks_write(&self, shard: u32, call: &Call) -> Option<TransactionId> {
+    pub(crate) fn blocks_write(&self, shard: u32, call: &Call) -> Option<TransactionId> {
         self.held_in(shard).find(|lock| lock.blocks_write(call)).map(|lock| lock.id)
     }
 
     /// Whether an operation had to wait at a point in the past.
-    pub fn was_blocked(&self, shard: u32, at: StorePoint, call: &Call) -> bool {
+    pub(crate) fn was_blocked(&self, shard: u32, at: StorePoint, call: &Call) -> bool {
         let blocks =
             |lock: &Lock| lock.blocks_write(call) && (lock.txn.is_some() || !call.is_read());
         self.ever_in(shard).any(|lock| lock.is_held_at(at) && blocks(lock))
     }
 
     /// Fails if a read shows a key before a write that was committed up to the event `began`.
-    pub fn check_read(&self, (shard, at): (u32, StorePoint), key: &Key, began: u64) -> CheckResult {
+    pub(crate) fn check_read(
+        &self,
+        (shard, at): (u32, StorePoint),
+        key: &Key,
+        began: u64,
+    ) -> CheckResult {
         let writes = |lock: &&Lock| {
             let mut ops = lock.txn.iter().flat_map(|txn| &txn.ops);
             ops.any(|op| op.key == key && op.kind != OpKind::Read)
@@ -214,7 +219,10 @@ impl AtomicCommit {
 
     /// The parts of committed transactions in a shard, each with the events at which the
     /// transaction committed and at which the shard finished it, and with the home.
-    pub fn committed_parts(&self, shard: u32) -> impl Iterator<Item = (&Txn, [u64; 2], u32)> {
+    pub(crate) fn committed_parts(
+        &self,
+        shard: u32,
+    ) -> impl Iterator<Item = (&Txn, [u64; 2], u32)> {
         self.ever_in(shard).filter_map(|lock| {
             let home = *self.transactions.get(&lock.id)?.shards.first()?;
             let end = lock.to.map_or(u64::MAX, |(_, event)| event);
@@ -223,13 +231,13 @@ impl AtomicCommit {
     }
 
     /// The most bytes that a shard needs for the transactions that it has not finished.
-    pub fn held_bytes(&self, shard: u32) -> u64 {
+    pub(crate) fn held_bytes(&self, shard: u32) -> u64 {
         let size = |txn: &Txn| charged_bytes(txn) as u64 + PER_OP * keys_of(txn).count() as u64;
         self.held_in(shard).map(|lock| PER_RECORD + lock.txn.as_ref().map_or(0, size)).sum()
     }
 
     /// Whether a shard keeps the verdict of this transaction once it has committed it.
-    pub fn is_home(&self, id: TransactionId, shard: u32) -> bool {
+    pub(crate) fn is_home(&self, id: TransactionId, shard: u32) -> bool {
         self.transactions.get(&id).is_some_and(|it| it.shards.first() == Some(&shard))
     }
 }

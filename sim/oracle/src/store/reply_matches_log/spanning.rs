@@ -27,7 +27,7 @@ pub(super) struct ExecutedPart {
 
 impl ReplyMatchesLog {
     /// The stores of an operation, in order.
-    pub fn stores_of(&self, call: &Call, group: u32) -> BTreeSet<StoreId> {
+    pub(crate) fn stores_of(&self, call: &Call, group: u32) -> BTreeSet<StoreId> {
         call.keys().chain([call.key()]).map(|key| self.store_of(key, group)).collect()
     }
 
@@ -66,7 +66,7 @@ impl ReplyMatchesLog {
 
     /// Records a step of two-phase commit. If it executes a part, returns its point, and when the
     /// part was prepared.
-    pub fn part_stepped(
+    pub(crate) fn part_stepped(
         &mut self,
         event: At,
         place: LogPosition,
