@@ -61,8 +61,7 @@ impl ShardKv {
         let free = batch[..served].iter().take_while(|txn| !self.blocks_txn(txn)).count();
         let batch = &batch[..free];
 
-        let keys = batch.iter().flat_map(Txn::keys);
-        let shards = Vec::from_iter(BTreeSet::from_iter(keys.map(|key| self.shard_of(key))));
+        let shards = self.preload(batch);
         let ttl_ops = batch.iter().flat_map(|txn| &txn.ops).filter(|op| op.kind.may_start_ttl());
         let with_new_ttls = BTreeSet::from_iter(ttl_ops.map(|op| self.shard_of(&op.key)));
         let count = self.shard_count();
@@ -80,6 +79,18 @@ impl ShardKv {
         let executed = Executed { group: self.config.group, reply };
         self.change_shard(first, |it| it.sessions.record(index, session, seq, executed.clone()));
         ApplyOutcome::Executed(index, executed)
+    }
+
+    /// Returns the shards of the keys, and loads their rows into the processor's cache.
+    fn preload(&self, batch: &[Txn]) -> Vec<ShardId> {
+        let keys = batch.iter().flat_map(Txn::keys);
+        let mut keys = Vec::from_iter(keys.map(|key| (self.shard_of(key), key)));
+        keys.sort_unstable_by_key(|(shard, _)| *shard);
+        let load = |keys: &[(ShardId, &Bytes)]| {
+            self.owned.rows()[&keys[0].0].kv.preload(keys.iter().map(|(_, key)| *key));
+            keys[0].0
+        };
+        keys.chunk_by(|one, next| one.0 == next.0).map(load).collect()
     }
 
     /// Runs as many transactions as it can. For the first one, the server has checked the locks,
@@ -101,6 +112,7 @@ impl ShardKv {
         if count == 0 && !batch.is_empty() {
             return GroupAnswer::NotServed;
         }
+        self.preload(&batch[..count]);
         let replies = run_batch(&batch[..count], |txn| read_txn(txn, |key| self.store_of(key)));
         GroupAnswer::Found(KvAnswer::Batch(replies))
     }

@@ -3,6 +3,7 @@
 //! A key belongs to one of 16,384 hash slots, and a shard is a range of slots. These formulas must
 //! not change, or clients would look for existing keys in the wrong groups.
 
+use crc::{CRC_16_XMODEM, Crc, Table};
 use std::ops::Range;
 
 /// The number of hash slots.
@@ -17,7 +18,9 @@ pub fn hash_tag(key: &[u8]) -> Option<&[u8]> {
 
 /// The slot of a key: the CRC-16 (XMODEM) of its hash tag, or of the whole key if it has no tag.
 pub fn slot_of(key: &[u8]) -> u32 {
-    u32::from(crc16::State::<crc16::XMODEM>::calculate(hash_tag(key).unwrap_or(key))) % SLOTS
+    // The large table takes 16 bytes in each step.
+    static XMODEM: Crc<u16, Table<16>> = Crc::<u16, Table<16>>::new(&CRC_16_XMODEM);
+    u32::from(XMODEM.checksum(hash_tag(key).unwrap_or(key))) % SLOTS
 }
 
 /// The shard of a slot, if there are `shards` shards.

@@ -71,9 +71,7 @@ impl Kv {
     /// Executes transactions in order, until their replies are large enough.
     pub(crate) fn execute_batch(&mut self, batch: &[Txn]) -> Vec<TxnReply> {
         if batch.len() > 1 {
-            self.map.preload(batch.iter().filter_map(|txn| Some(&txn.ops.first()?.key)), |it| {
-                it.value()
-            });
+            self.preload(batch.iter().filter_map(|txn| Some(&txn.ops.first()?.key)));
         }
         bug!(in self.tuning, BatchReadsOldState => return self.run_reads_first(batch));
         run_batch(batch, |txn| self.execute_txn(txn))
@@ -86,6 +84,11 @@ impl Kv {
             return Vec::new();
         }
         run_batch(batch, |txn| read_txn(txn, |_| self))
+    }
+
+    /// Loads the rows of these keys into the processor's cache.
+    pub(crate) fn preload<'a>(&self, keys: impl Iterator<Item = &'a Bytes>) {
+        self.map.preload(keys, |it| it.value());
     }
 
     pub(crate) fn holds(&self, guard: &KeyGuard) -> bool {

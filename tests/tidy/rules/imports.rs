@@ -9,7 +9,7 @@ use crate::source::{Code, Source};
 /// The imports that a pure file may use: plain data, and operations on it.
 const PURE: &[&str] = &[
     "clippy",
-    "crc16",
+    "crc",
     "kvapi",
     "bytes",
     "crc32fast",
