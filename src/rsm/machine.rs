@@ -56,6 +56,12 @@ pub trait StateMachine: Debug + Send + Sized + 'static {
         Ok(CommandInfo::default())
     }
 
+    /// Whether the work of a command without a session is proportional to its size. Before any
+    /// other one, a real node moves its other tasks to another thread.
+    fn is_quick(_command: &Self::Command) -> bool {
+        false
+    }
+
     /// The client sessions, if the state machine stores them itself. The replica then neither
     /// stores nor registers sessions.
     fn sessions(&mut self) -> Option<&mut dyn OwnSessions<Self>> {

@@ -28,7 +28,7 @@ pub use self::parts::{ServerConfig, ServerParts};
 
 use self::admission::Admission;
 use self::checkpoints::Checkpoints;
-use self::encoding::{encoded, is_sessionless};
+use self::encoding::{encoded, may_take_long};
 use self::holding::HeldRequests;
 use self::locked::LockedRequests;
 use self::reads::{IndexedReads, Readers};
@@ -467,8 +467,7 @@ impl<M: StateMachine> Driver<M> {
             match delivery {
                 Delivery::Entry(entry) => {
                     bytes += entry.payload.size();
-                    // One tick can let any number of keys expire.
-                    if bytes > QUICK_BYTES || is_sessionless(&entry.payload) {
+                    if bytes > QUICK_BYTES || may_take_long::<M>(&entry.payload) {
                         self.env.clone().run_long(|| self.apply(entry))?;
                     } else {
                         self.apply(entry)?;

@@ -280,6 +280,10 @@ impl StateMachine for ShardKv {
         matches!(reply, GroupReply::Done(executed) if executed.reply.is_cancelled())
     }
 
+    fn is_quick(command: &GroupCommand) -> bool {
+        matches!(command, GroupCommand::Txn(_))
+    }
+
     fn admit(command: &GroupCommand) -> Result<CommandInfo, TooLarge> {
         if let GroupCommand::Txn(command) = command {
             return command.admit();

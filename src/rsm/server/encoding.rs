@@ -1,10 +1,20 @@
 //! The bytes of the commands that a server proposes and applies.
 
 use crate::raft::Payload;
+use crate::rsm::machine::StateMachine;
 use crate::rsm::replica::{LogCommand, SESSIONLESS};
 use bytes::Bytes;
 
-pub(super) fn is_sessionless(payload: &Payload) -> bool {
+/// Whether a small entry can cause much work. One tick can let any number of keys expire.
+pub(super) fn may_take_long<M: StateMachine>(payload: &Payload) -> bool {
+    let is_quick = |command: &Bytes| match labgob::decode(command) {
+        Ok(LogCommand::Sessionless(command)) => M::is_quick(&command),
+        _ => false,
+    };
+    is_sessionless(payload) && !matches!(payload, Payload::Command(it) if is_quick(it))
+}
+
+fn is_sessionless(payload: &Payload) -> bool {
     let Payload::Command(command) = payload else { return false };
     command.first() == Some(&SESSIONLESS)
 }
