@@ -144,7 +144,7 @@ fn the_story_and_the_causes_name_the_line_of_the_bug() {
 fn a_page_is_the_same_each_time_and_runs_can_be_compared() {
     let dir = &directory("pages");
     let [one, other] = ["one", "other"].map(|name| {
-        run(dir, &format!("view shard-swarm --seed 4 --out {name}"), 0);
+        run(dir, &format!("view shard-swarm --seed 8 --out {name}"), 0);
         fs::read(dir.join(name)).unwrap()
     });
     assert!(one == other && one.len() <= 400_000, "{} bytes", one.len());

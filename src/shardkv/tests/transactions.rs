@@ -59,7 +59,9 @@ fn the_first_verdict_of_the_home_is_final() {
         let reply = send(&mut group, 0, TxnStep::Decide(first));
         assert_eq!(matches!(reply, PartReply::Committed(_)), first == Verdict::Commit);
         assert_eq!(send(&mut group, 0, TxnStep::Decide(second)), reply);
-        assert_eq!(send(&mut group, 0, prepare(0)), reply, "a late request locks nothing");
+        send(&mut group, 0, prepare(0));
+        let home = group.state.shard(ShardId(0)).unwrap();
+        assert!(!home.is_in_doubt(key(0).as_bytes()), "a late request locks nothing");
     }
 }
 

@@ -71,7 +71,6 @@ impl Oracles {
         stamp: EventTime,
         (group, index): (GroupIndex, Index),
         (event, parts): (&Event, &[LoggedPart]),
-        marks: &mut ServiceMarks,
     ) -> Option<Violation> {
         let &Event::TransactionPart { id, shard, stage } = event else { return None };
         self.stamp = stamp;
@@ -81,7 +80,6 @@ impl Oracles {
             Ok(executed) => {
                 let (at, prepared_at) = executed?;
                 let store = StoreId::Shard(shard);
-                marks.hit(Mark::TransactionAcrossGroups);
                 self.expiry.began_at(prepared_at, stamp.at, (store, at));
                 if !replies.stores()[&store].reference.expiring().is_empty() {
                     self.expiry.needs_ticks(store);

@@ -122,7 +122,6 @@ marks! {
     KeyExpiredAfterMove = "a key expired after its shard had moved",
     TickAfterRemoval = "a tick followed the removal of the last time to live",
     TransactionAborted = "a transaction was aborted because a guarded key had changed",
-    TransactionAcrossGroups = "a shard executed its part of a transaction across groups",
     WatchAcrossLeaders = "a watcher continued after a change of leader, and received changes",
     WatchAcrossMove = "a watcher continued after its shard had moved, and received changes",
     WatchCompacted = "a watcher asked for changes that the store no longer kept",

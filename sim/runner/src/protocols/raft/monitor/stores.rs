@@ -46,8 +46,7 @@ impl RaftMonitor {
         let Some(kv) = self.ledger.system.as_kv().filter(|_| !steps.is_empty()) else { return };
         let parts = kv.decode_parts(group.log_position(index).group, command.unwrap_or_default());
         for step in steps {
-            let violation =
-                self.oracles.part_stepped(stamp, (group, index), (step, &parts), &mut self.marks);
+            let violation = self.oracles.part_stepped(stamp, (group, index), (step, &parts));
             self.ledger.violate_if(violation);
         }
     }
