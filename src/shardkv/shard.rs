@@ -153,8 +153,8 @@ impl Shard {
 
     /// Advances the clock, if the tick continues it.
     pub(super) fn tick(&mut self, tick: ClockTick, stamp: Option<u64>) {
-        let spares_none = bug!(in self.receipts.tuning, LockedKeyExpires);
-        let is_locked = |key: &[u8]| self.locks.holds(key) && !spares_none;
+        let is_locked =
+            |key: &[u8]| self.locks.holds(key) && !bug!(in self.receipts.tuning, LockedKeyExpires);
         if self.kv.tick(tick, is_locked) {
             self.forgotten.tick(tick.to);
             self.write_stamp = None;
