@@ -226,7 +226,8 @@ impl ExpiryBounds {
         Ok(())
     }
 
-    /// The keys of a store that have a time to live. None while the store has no owner.
+    /// The keys of a store that have a time to live. None while the store has no owner. A key
+    /// that a transaction has locked is left out, because it must wait for the verdict.
     pub fn expiring_keys(&self, id: StoreId, store: &Store) -> Vec<ExpiringKey> {
         let Some((group, tenure)) = store.owner() else { return Vec::new() };
         let describe = |(key, ttl): (&Key, &TimeToLive)| {
@@ -236,7 +237,8 @@ impl ExpiryBounds {
             let life = (tenure, ttl.origin);
             ExpiringKey { group, remaining, within, store: id, key, life }
         };
-        store.reference.expiring().iter().map(describe).collect()
+        let is_free = |(key, _): &(&Key, &TimeToLive)| !store.reference.locked.contains(*key);
+        store.reference.expiring().iter().filter(is_free).map(describe).collect()
     }
 }
 

@@ -38,5 +38,6 @@ fn make_clients_patient(plan: &mut Plan) {
     let usual = Knobs::default();
     plan.knobs.operation_timeout = SimDuration::secs(30);
     plan.knobs.max_sessions = usual.max_sessions;
+    plan.unset(labrpc::settings::STALLED_COORDINATORS.name);
     plan.clients.iter_mut().for_each(|client| client.talks_to = Selector::All);
 }

@@ -80,7 +80,9 @@ fn swarm(builder: &mut PlanBuilder) -> Plan {
         reused_number(&mut stage);
         return plan;
     };
-    add_transactions_across_shards(stage.builder, stage.plan, DURATION);
+    // A scan would find restored keys, whose writes are not in the history.
+    let mix = Mix { scan: 0, ..Mix::ALL };
+    add_transactions_across_shards(stage.builder, stage.plan, DURATION, mix);
     stage.add_faults();
     tell(&mut stage);
     let mut rng = stage.builder.separate_rng("disaster");

@@ -21,6 +21,7 @@ pub(crate) fn add_transactions_across_shards(
     builder: &mut PlanBuilder,
     plan: &mut Plan,
     duration: SimDuration,
+    mix: Mix,
 ) {
     let mut rng = builder.separate_rng("transactions across shards");
     if !builder.has_transactions_across_shards || !rng.chance(SEEDS) {
@@ -32,7 +33,7 @@ pub(crate) fn add_transactions_across_shards(
     let pause = SimDuration(duration.0 * 2 * WAVE / OPS);
     let load = Load {
         keys: keys.len() as u64,
-        mix: Mix::ALL,
+        mix,
         pause,
         wave: WAVE,
         ..Load::of(rng.in_range(2..=3) as u32, OPS)

@@ -166,7 +166,7 @@ fn shards(builder: &mut PlanBuilder) -> Plan {
         format!("a controller and {} groups, {} shards", plan.groups - 1, plan.knobs.shards);
     summarize(&mut plan, summary);
     add_store_clients(builder, &mut plan, 1);
-    add_transactions_across_shards(builder, &mut plan, FAULT_DURATION);
+    add_transactions_across_shards(builder, &mut plan, FAULT_DURATION, Mix::ALL);
     limit_sessions(builder, &mut plan);
     choose_engines(builder, &mut plan);
     enable_what_nodes_enable(builder, &mut plan);
