@@ -40,9 +40,15 @@ fn a_node_converts_its_files_and_repairs_its_engine_and_its_log_from_its_group()
     load(&sandbox);
     let scanned = run(&sandbox, "kv scan --dir data");
     assert_eq!(scanned.lines().count(), 300);
-    // A backup causes a checkpoint.
-    run(&sandbox, "cluster backup backup --dir data");
-    assert!(run(&sandbox, "node scrub g1-1 --dir data").contains("snap-"));
+    // A backup causes a checkpoint at the leader, and a restart passes the leadership on.
+    wait_until("g1-1 has a snapshot", || {
+        run(&sandbox, "cluster backup backup --dir data");
+        if run(&sandbox, "node scrub g1-1 --dir data").contains("snap-") {
+            return Some(());
+        }
+        run(&sandbox, "cluster restart g1-leader --dir data");
+        None
+    });
     sandbox.stop(up, "-INT");
 
     sandbox.start_cluster(&args("cluster up --memory 64MiB --dir data"), "on-disk");
