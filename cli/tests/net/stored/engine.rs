@@ -52,7 +52,7 @@ fn start_with_fault(sandbox: &mut Sandbox, dir: &Path, calls: &str, fault: &str)
 
 #[test]
 fn a_node_converts_its_engine_when_it_starts() {
-    let mut sandbox = Sandbox::new("engine");
+    let mut sandbox = Sandbox::new("stored-engine");
     let dir = unpack(&sandbox);
     let unchanged = files(&dir);
     let before = keys(&sandbox);
