@@ -1,7 +1,7 @@
 //! Backups of a running cluster, and their restoration into another one.
 //!
 //! A backup has all shards as they were at one instant after the backup began, and each transaction
-//! completely or not at all. It keeps keys, values, flags and the ends of times to live. Versions,
+//! completely or not at all. It keeps keys, values, flags and expiry times. Versions,
 //! revisions and sessions start again in the restored cluster.
 
 pub(crate) mod file;

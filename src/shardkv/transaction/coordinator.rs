@@ -58,7 +58,7 @@ impl Clerk {
         txn: &Divided,
         deadline: Time,
     ) -> Result<Outcome, Failure> {
-        // If a group is down, each attempt would lock the keys of the others in vain.
+        // If a group is down, each attempt would lock the keys of the others needlessly.
         if self.patience.was_exceeded && !self.are_reachable(txn, deadline).await {
             return Ok(Outcome::Retry(Failure::Unavailable));
         }

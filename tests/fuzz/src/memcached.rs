@@ -28,7 +28,7 @@ pub fn holds(data: &[u8]) {
     let pieces: Vec<usize> = (0..1 + tape.below(4)).map(|_| 1 + tape.below(200)).collect();
     let stream = stream(&mut tape);
     let (replies, cost) = peak_memory_of(|| serve(&stream, &[stream.len()]));
-    // The input, a copy of a line or value, the output with its room to grow, and a window.
+    // The input, a copy of a line or value, the output with its spare capacity, and a window.
     let bound = 4 * stream.len() + 4 * MAX_OUTPUT + MAX_WINDOW;
     assert!(cost <= bound, "a stream of {} bytes used {cost} bytes of memory", stream.len());
     let in_pieces = serve(&stream, &pieces);
