@@ -5,7 +5,7 @@
 //! report, the *age* of a slice counts backwards from the latest one. So the reports of several
 //! nodes can be merged although their clocks differ.
 
-use super::top_keys::TopKeys;
+use super::top_keys::{KeyCounter, TopKeys};
 use serde::{Deserialize, Serialize};
 use shardlab::shardmaster::GroupId;
 use std::collections::BTreeMap;
@@ -18,6 +18,15 @@ pub const SLICE: Duration = Duration::from_secs(2);
 pub const HISTORY: u64 = 90;
 /// The number of slices that count for the load of shards and keys: ten seconds.
 pub const RECENT: u64 = 5;
+
+/// A request for one key.
+#[derive(Clone, Copy)]
+pub struct KeyRequest<'a> {
+    pub key: &'a [u8],
+    pub shard: u32,
+    pub group: GroupId,
+    pub is_write: bool,
+}
 
 /// Records requests. Clones share the same records.
 #[derive(Clone, Debug)]
@@ -37,30 +46,14 @@ impl LoadRecorder {
         LoadRecorder::default()
     }
 
-    /// Records a request that got a reply after `elapsed`.
-    pub fn record(
+    /// Records requests that got their replies after `elapsed`.
+    pub fn record<'a>(
         &self,
-        key: &[u8],
-        shard: u32,
-        group: GroupId,
-        is_write: bool,
+        requests: impl IntoIterator<Item = KeyRequest<'a>>,
         elapsed: Duration,
     ) {
         let number = slice_number(self.start.elapsed());
-        self.lock().record(number, key, shard, group, is_write, elapsed);
-    }
-
-    /// Like [`LoadRecorder::record`] for each key, its shard and group, and whether it was written.
-    /// Takes the lock only once.
-    pub fn record_all<'a>(
-        &self,
-        requests: impl Iterator<Item = (&'a [u8], u32, GroupId, bool)>,
-        elapsed: Duration,
-    ) {
-        let (number, mut slices) = (slice_number(self.start.elapsed()), self.lock());
-        for (key, shard, group, is_write) in requests {
-            slices.record(number, key, shard, group, is_write, elapsed);
-        }
+        self.lock().record(number, requests, elapsed);
     }
 
     /// Returns the load of the last three minutes.
@@ -86,29 +79,28 @@ pub(crate) struct Slices(BTreeMap<u64, Slice>);
 struct Slice {
     latencies: BTreeMap<GroupId, Latencies>,
     shards: BTreeMap<u32, ShardRequests>,
-    keys: TopKeys,
+    keys: KeyCounter,
 }
 
 impl Slices {
-    /// Records a request in the slice with this number.
-    pub fn record(
+    /// Records requests in the slice with this number.
+    pub fn record<'a>(
         &mut self,
         number: u64,
-        key: &[u8],
-        shard: u32,
-        group: GroupId,
-        is_write: bool,
+        requests: impl IntoIterator<Item = KeyRequest<'a>>,
         elapsed: Duration,
     ) {
         let slice = self.at(number);
-        slice.latencies.entry(group).or_default().record(elapsed);
-        let requests = slice.shards.entry(shard).or_default();
-        if is_write {
-            requests.writes += 1;
-        } else {
-            requests.reads += 1;
+        for KeyRequest { key, shard, group, is_write } in requests {
+            slice.latencies.entry(group).or_default().record(elapsed);
+            let requests = slice.shards.entry(shard).or_default();
+            if is_write {
+                requests.writes += 1;
+            } else {
+                requests.reads += 1;
+            }
+            slice.keys.record(key);
         }
-        slice.keys.record(key);
     }
 
     /// Returns the slice with this number. If it is new, forgets what no later report contains.
@@ -117,7 +109,7 @@ impl Slices {
             self.0 = self.0.split_off(&number.saturating_sub(HISTORY));
             for old in self.0.range_mut(..number.saturating_sub(RECENT)).map(|(_, old)| old) {
                 old.shards = BTreeMap::new();
-                old.keys = TopKeys::default();
+                old.keys = KeyCounter::default();
             }
         }
         self.0.entry(number).or_default()
@@ -137,7 +129,8 @@ impl Slices {
         for (shard, requests) in recent.iter().flat_map(|slice| &slice.shards) {
             report.shards.entry(*shard).or_default().add(*requests);
         }
-        report.keys = TopKeys::merge(recent.iter().map(|slice| &slice.keys));
+        let sketches = Vec::from_iter(recent.iter().map(|slice| slice.keys.sketch()));
+        report.keys = TopKeys::merge(sketches.iter());
         report
     }
 }
@@ -286,7 +279,8 @@ mod tests {
         let mut slices = Slices::default();
         let mut record = |number, shard: u32, micros| {
             let elapsed = Duration::from_micros(micros);
-            slices.record(number, &[shard as u8], shard, GROUP, true, elapsed);
+            let request = KeyRequest { key: &[shard as u8], shard, group: GROUP, is_write: true };
+            slices.record(number, [request], elapsed);
         };
         record(0, 0, 1);
         record(100, 1, 2);
@@ -322,7 +316,8 @@ mod tests {
     #[test]
     fn requests_of_all_clones_are_recorded() {
         let load = LoadRecorder::new();
-        load.clone().record(b"a", 3, GROUP, true, Duration::from_millis(1));
+        let request = KeyRequest { key: b"a", shard: 3, group: GROUP, is_write: true };
+        load.clone().record([request], Duration::from_millis(1));
         let next = slice_number(load.start.elapsed()) + 1;
         let report = load.lock().report(next);
         let write = ShardRequests { reads: 0, writes: 1 };

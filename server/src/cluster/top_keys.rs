@@ -18,9 +18,11 @@
 //! The sum of the *k + 1* highest counts is at most *n + (k + 1) n/k*, so `floor` is below *2n/k*.
 
 use bytes::Bytes;
+use memchr::memchr_iter;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use xxhash_rust::xxh3::xxh3_64;
 
 /// The number of counters in a sketch.
 pub const CAPACITY: usize = 128;
@@ -44,40 +46,74 @@ pub struct KeyCount {
     pub excess: u64,
 }
 
-impl TopKeys {
+/// Builds a [`TopKeys`]. In an even load, most requests replace a counter, so that needs neither a
+/// search for the lowest one nor an allocation.
+#[derive(Debug, Default)]
+pub struct KeyCounter {
+    counters: Vec<ReusableCounter>,
+    /// One byte of the hash of each counter's key. A processor compares many of these at once.
+    hashes: Vec<u8>,
+    floor: u64,
+    /// The counters that were as low as `floor` when it last rose, and have not been replaced.
+    lowest: Vec<usize>,
+}
+
+#[derive(Debug)]
+struct ReusableCounter {
+    key: Vec<u8>,
+    count: u64,
+    excess: u64,
+}
+
+impl KeyCounter {
     /// Counts one occurrence of a key.
     pub fn record(&mut self, key: &[u8]) {
-        let place = match self.counters.binary_search_by(|counter| counter.key[..].cmp(key)) {
-            Ok(found) => return self.counters[found].count += 1,
-            Err(place) => place,
-        };
-        let counter =
-            |excess| KeyCount { key: Bytes::copy_from_slice(key), count: excess + 1, excess };
-        if self.counters.len() < CAPACITY {
-            return self.counters.insert(place, counter(self.floor));
-        }
-        let lowest = self.lowest_near(place);
-        self.floor = self.counters[lowest].count;
-        self.counters[lowest] = counter(self.floor);
-        if lowest < place {
-            self.counters[lowest..place].rotate_left(1);
+        let hash = xxh3_64(key) as u8;
+        let found = memchr_iter(hash, &self.hashes).find(|at| self.counters[*at].key == key);
+        if let Some(found) = found {
+            self.counters[found].count += 1;
+        } else if self.counters.len() < CAPACITY {
+            self.counters.push(ReusableCounter { key: key.into(), count: 1, excess: 0 });
+            self.hashes.push(hash);
         } else {
-            self.counters[place..=lowest].rotate_right(1);
+            let lowest = self.take_lowest();
+            let counter = &mut self.counters[lowest];
+            key.clone_into(&mut counter.key);
+            counter.excess = counter.count;
+            counter.count += 1;
+            self.hashes[lowest] = hash;
         }
     }
 
-    /// The position of a lowest counter. In an even load, most requests replace a counter. Then one
-    /// near `place` is usually as low as `floor`, and few counters have to move.
-    fn lowest_near(&self, place: usize) -> usize {
-        let is_lowest = |counter: &KeyCount| counter.count == self.floor;
-        let (before, after) = self.counters.split_at(place);
-        let later = after.iter().position(is_lowest).map(|offset| place + offset);
-        later.or_else(|| before.iter().rposition(is_lowest)).unwrap_or_else(|| {
-            let counts = self.counters.iter().map(|counter| counter.count);
-            counts.zip(0..).min().expect("the sketch is full").1
-        })
+    /// The position of a lowest counter, whose count becomes the floor.
+    fn take_lowest(&mut self) -> usize {
+        loop {
+            match self.lowest.pop() {
+                Some(at) if self.counters[at].count == self.floor => return at,
+                Some(_) => {}
+                None => {
+                    let counts = self.counters.iter().map(|counter| counter.count);
+                    self.floor = counts.min().expect("the sketch is full");
+                    let is_lowest = |at: &usize| self.counters[*at].count == self.floor;
+                    self.lowest.extend((0..CAPACITY).filter(is_lowest));
+                }
+            }
+        }
     }
 
+    pub fn sketch(&self) -> TopKeys {
+        let copy = |&ReusableCounter { ref key, count, excess }| KeyCount {
+            key: Bytes::copy_from_slice(key),
+            count,
+            excess,
+        };
+        let mut counters = Vec::from_iter(self.counters.iter().map(copy));
+        counters.sort_by(|one, other| one.key.cmp(&other.key));
+        TopKeys { counters, floor: self.floor }
+    }
+}
+
+impl TopKeys {
     /// Combines the sketches of several streams. Merge all of them at once: each merge can double
     /// the error.
     pub fn merge<'a>(parts: impl Iterator<Item = &'a TopKeys>) -> TopKeys {
@@ -138,9 +174,9 @@ mod tests {
     }
 
     fn sketch_of(stream: &[Vec<u8>]) -> TopKeys {
-        let mut sketch = TopKeys::default();
-        stream.iter().for_each(|key| sketch.record(key));
-        sketch
+        let mut counter = KeyCounter::default();
+        stream.iter().for_each(|key| counter.record(key));
+        counter.sketch()
     }
 
     fn count(stream: &[Vec<u8>]) -> Exact {

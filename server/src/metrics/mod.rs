@@ -96,7 +96,12 @@ impl Metrics {
         outcome: &'static str,
         elapsed: Duration,
     ) {
-        self.requests.record(interface, command, outcome, elapsed);
+        self.record_requests([interface, command, outcome], 1, elapsed);
+    }
+
+    /// Like [`Metrics::record_request`], for `count` requests that differ in no label.
+    pub(crate) fn record_requests(&self, labels: [&'static str; 3], count: u64, elapsed: Duration) {
+        self.requests.record(labels, count, elapsed);
     }
 
     /// Returns all metrics in the text format of Prometheus. `status` is the current status of the

@@ -17,15 +17,11 @@ pub(super) struct Requests {
 }
 
 impl Requests {
-    pub fn record(
-        &self,
-        interface: &'static str,
-        command: &'static str,
-        outcome: &'static str,
-        elapsed: Duration,
-    ) {
-        self.counts.value([interface, command, outcome]).fetch_add(1, Ordering::Relaxed);
-        self.durations.value([interface, command]).record(elapsed);
+    pub fn record(&self, names: [&'static str; 3], count: u64, elapsed: Duration) {
+        let [interface, command, _] = names;
+        self.counts.value(names).fetch_add(count, Ordering::Relaxed);
+        let durations = self.durations.value([interface, command]);
+        (0..count).for_each(|_| durations.record(elapsed));
     }
 
     /// The number of requests for each interface, command and outcome that has occurred.
@@ -90,7 +86,7 @@ mod tests {
                     for nth in 0..1_000_usize {
                         let outcome = if nth.is_multiple_of(10) { "unknown" } else { "ok" };
                         let command = commands[(thread + nth) % commands.len()];
-                        requests.record("http", command, outcome, Duration::from_millis(1));
+                        requests.record(["http", command, outcome], 1, Duration::from_millis(1));
                     }
                 });
             }

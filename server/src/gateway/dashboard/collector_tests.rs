@@ -1,7 +1,7 @@
 //! What an overview says about a cluster of a controller and two groups with three servers each.
 
 use super::*;
-use crate::cluster::load::Slices;
+use crate::cluster::load::{KeyRequest, Slices};
 use crate::cluster::status::{DiskSpace, GroupMembers, LogStatus, NodeCounters};
 use crate::gateway::dashboard::overview::{Health, Warning};
 use shardlab::shardmaster::ConfigNum;
@@ -302,9 +302,8 @@ fn load_appears_in_its_group_shard_and_key() {
     let mut slices = Slices::default();
     let key = b"<b>\x1b[2J\"hot\"</b>";
     let shard = shard_of(key, SHARDS).0;
-    for _ in 0..1_000 {
-        slices.record(0, key, shard, GroupId(1), false, Duration::from_millis(2));
-    }
+    let request = KeyRequest { key, shard, group: GroupId(1), is_write: false };
+    slices.record(0, [request; 1_000], Duration::from_millis(2));
     // Two nodes have seen the same load in the latest complete slice.
     let report = slices.report(1);
     cluster.replies.loads = vec![report.clone(), report];

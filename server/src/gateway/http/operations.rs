@@ -5,6 +5,7 @@ use super::conditions::Validators;
 use super::problem::Problem;
 use crate::client::{Client, ClientError, Consistency, Incarnation, ListQuery, ReadResult};
 use crate::gateway::Context;
+use crate::gateway::load::KeyRequest;
 use axum::http::{HeaderMap, HeaderName, StatusCode, header};
 use bytes::Bytes;
 use kvapi::{KeyInfo, MAX_VALUE, OpKind, OpStatus, Precondition, Ttl, Txn, TxnOp, TxnReply};
@@ -237,7 +238,8 @@ async fn observe<T>(
     if let Some(key) = key
         && let Some((shard, group)) = context.client.locate(key)
     {
-        context.load.record(key, shard.0, group, command != "get", elapsed);
+        let request = KeyRequest { key, shard: shard.0, group, is_write: command != "get" };
+        context.load.record([request], elapsed);
     }
     result
 }

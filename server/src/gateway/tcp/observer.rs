@@ -2,6 +2,7 @@
 //! requests over HTTP.
 
 use crate::gateway::Context;
+use crate::gateway::load::KeyRequest;
 use kvapi::{OpKind, OpResult, OpStatus, Txn, TxnReply};
 use protocols::{BackendError, TxnResult};
 use shardlab::shardmaster::shard_of;
@@ -16,7 +17,7 @@ pub struct RequestObserver<'a> {
 impl RequestObserver<'_> {
     /// Counts the transactions that have a result.
     pub fn record(&self, window: &[Txn], results: &[TxnResult], elapsed: Duration) {
-        for (txn, result) in window.iter().zip(results) {
+        let labels = window.iter().zip(results).map(|(txn, result)| {
             let command = command_name(txn);
             let outcome = match result {
                 Ok(TxnReply::Committed(results)) => match &results[..] {
@@ -28,7 +29,14 @@ impl RequestObserver<'_> {
                 Err(BackendError::Refused(_)) => "refused",
                 Err(BackendError::Unknown) => "unknown",
             };
-            self.context.metrics.record_request(self.interface, command, outcome, elapsed);
+            (command, outcome)
+        });
+        // A pipeline mostly repeats one command.
+        let mut labels = labels.peekable();
+        while let Some((command, outcome)) = labels.next() {
+            let repeats = std::iter::from_fn(|| labels.next_if_eq(&(command, outcome))).count();
+            let names = [self.interface, command, outcome];
+            self.context.metrics.record_requests(names, 1 + repeats as u64, elapsed);
         }
         self.record_load(&window[..results.len()], elapsed);
     }
@@ -47,9 +55,10 @@ impl RequestObserver<'_> {
         let requests = answered.iter().filter(|txn| txn.as_clear().is_none()).filter_map(|txn| {
             let key = txn.keys().next()?;
             let shard = shard_of(key, config.shards.len() as u32);
-            Some((&key[..], shard.0, config.owner(shard)?, !txn.is_read_only()))
+            let group = config.owner(shard)?;
+            Some(KeyRequest { key, shard: shard.0, group, is_write: !txn.is_read_only() })
         });
-        self.context.load.record_all(requests, elapsed);
+        self.context.load.record(requests, elapsed);
     }
 }
 
