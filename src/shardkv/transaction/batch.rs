@@ -152,6 +152,10 @@ impl Clerk {
                     txn = Divided::of(joined, count);
                     continue;
                 }
+                // A shard that evicts the session loses the results. A read can simply run again.
+                Err(Failure::Unknown) if joined.iter().all(Txn::is_read_only) => {
+                    return Ok(Err(Failure::Unknown));
+                }
                 Err(failure) => return Err(failure),
             };
             let (positions, results) = positions_and_results;
