@@ -233,7 +233,7 @@ impl FollowerTable {
             }
         }
         full.into_iter().for_each(|watch| self.leave(watch, id.shard));
-        self.merge(id, until, now, tuning);
+        self.merge(id.shard, until, now, tuning);
         match is_current {
             false => PollOutcome::Behind,
             true if until > poll.after => PollOutcome::Changed,
@@ -241,13 +241,16 @@ impl FollowerTable {
         }
     }
 
-    /// Hands the watches of a follower to an older one, if it has caught up with one.
-    fn merge(&mut self, id: FollowerId, position: u64, now: Time, tuning: &Tuning) {
-        if let Some(older) = self.follower_from(id.shard, position, tuning).filter(|it| *it < id) {
-            for watch in self.watches_at(id) {
-                self.leave(watch, id.shard);
-                self.enter(watch, older, now);
-            }
+    /// Hands the watches of all followers at this position to the oldest one that can serve them.
+    /// The followers of a shard take turns, so each needless one slows down the others.
+    fn merge(&mut self, shard: ShardId, position: u64, now: Time, tuning: &Tuning) {
+        let Some(oldest) = self.follower_from(shard, position, tuning) else { return };
+        let last = FollowerId { shard, serial: u64::MAX };
+        let younger = self.followers.range(oldest..=last).skip(1);
+        let level = younger.filter(|(_, it)| it.position == position);
+        for watch in Vec::from_iter(level.flat_map(|(id, _)| self.watches_at(*id))) {
+            self.leave(watch, shard);
+            self.enter(watch, oldest, now);
         }
     }
 

@@ -100,6 +100,19 @@ fn a_slow_watch_leaves_its_follower_and_returns_when_it_has_caught_up() {
 }
 
 #[test]
+fn followers_that_meet_merge_even_if_the_older_one_was_behind() {
+    let mut table = FollowerTable::default();
+    let (behind, older) = open(&mut table, "k", 0);
+    let (ahead, younger) = open(&mut table, "k", 1);
+    assert!(younger.is_some());
+    answer(&mut table, older.unwrap(), &["k"], &Bytes::new());
+    assert_eq!(table.followers.len(), 1);
+    answer(&mut table, older.unwrap(), &["k"; 2], &Bytes::new());
+    assert_eq!(taken(&mut table, behind), [1, 2]);
+    assert_eq!(taken(&mut table, ahead), [2]);
+}
+
+#[test]
 fn a_compaction_ends_only_the_watches_that_need_its_changes() {
     let mut table = FollowerTable::default();
     let (early, follower) = open(&mut table, "k", 0);
