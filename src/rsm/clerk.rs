@@ -295,6 +295,15 @@ impl<M: StateMachine> ServiceClerk<M> {
         self.leader = self.servers.iter().position(|&other| other == server).unwrap_or(self.leader);
     }
 
+    /// Adds the unlisted leader, if there is one, to the servers, and sends the next request to it.
+    /// From then on, the clerk has a list of its own.
+    pub(crate) fn follow_unlisted_leader(&mut self) {
+        let Some(leader) = self.unlisted_leader.take() else { return };
+        self.shared_servers = Vec::from_iter(self.servers.iter().copied().chain([leader])).into();
+        self.refresh_servers();
+        self.presume_leader(leader);
+    }
+
     /// If the presumed leader is one of these servers, presumes one that is not.
     pub(crate) fn avoid(&mut self, silent: &[NodeId]) {
         if silent.contains(&self.presumed_leader()) {

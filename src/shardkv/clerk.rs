@@ -540,6 +540,8 @@ impl Clerk {
         if link.servers != *servers {
             *link = new_link();
         }
+        // The configuration can lack a member, for example if the group joined during a change.
+        link.clerk.follow_unlisted_leader();
         link.clerk.avoid(&self.silent);
         link.clerk.stops_at_unlisted_leader = true;
         Some((group, link))

@@ -255,6 +255,21 @@ fn shards_are_recovered_after_their_group_joins_with_its_real_servers() {
     assert!(!problems.is_empty() && problems.iter().all(missing), "{problems:?}");
 }
 
+#[test]
+fn a_clerk_reaches_a_leader_that_the_configuration_lacks() {
+    let (written, _) = run_and_record(|lab| async move {
+        let master = controller(&lab);
+        let group = group::<SHARDS>(&lab, 1);
+        lab.sleep(ms(3_000)).await;
+        let leader = group.leader().expect("the group has had time for an election");
+        let mut followers = servers_of(1);
+        followers.retain(|server| *server != leader);
+        join(&master, 1, followers).await;
+        client(&group, |mut clerk| async move { clerk.put("a", "1").await }).await
+    });
+    assert_eq!(written, Ok(KvReply::Written { version: 1 }));
+}
+
 /// How many times the first chunk of each shard was requested.
 type RequestCounts = Arc<Mutex<[u32; SHARDS as usize]>>;
 
