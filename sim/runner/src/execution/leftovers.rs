@@ -7,6 +7,8 @@ use labrpc::sim::{DiskVersion, NodeSet, SimDuration};
 
 /// Longer than the time for which a server keeps an export, even by a clock at half speed.
 const QUIET: SimDuration = SimDuration::secs(70);
+/// The file in which a disk engine receives a snapshot.
+const INCOMING: &str = "state.incoming";
 
 impl PlanRunner {
     /// Waits until the running servers have nothing left over, if the plan asks for that.
@@ -38,11 +40,15 @@ impl PlanRunner {
     fn leftover(&self, node: NodeId) -> Option<String> {
         let queue = self.protocol.queue_lengths(node).into_iter().find(|(_, length)| *length > 0);
         queue.map(|(name, length)| format!("{length} of its {name}")).or_else(|| {
-            self.lab.view(|view| {
-                let files = Vec::from_iter(view.disk(node, DiskVersion::Current).files());
-                let pair = files.windows(2).find(|pair| kind_of(pair[0]) == kind_of(pair[1]))?;
-                Some(format!("the files `{}` and `{}`", pair[0], pair[1]))
-            })
+            let mut files = self.lab.view(|view| {
+                Vec::from_iter(view.disk(node, DiskVersion::Current).files().map(String::from))
+            });
+            // A server keeps part of a snapshot so that the transfer can resume. If it has been
+            // removed, no leader completes the transfer, or tells it that none will.
+            files
+                .retain(|file| file != INCOMING || self.configuration(node).members.contains(node));
+            let pair = files.windows(2).find(|pair| kind_of(&pair[0]) == kind_of(&pair[1]))?;
+            Some(format!("the files `{}` and `{}`", pair[0], pair[1]))
         })
     }
 }
