@@ -303,7 +303,7 @@ impl<M: StateMachine> Driver<M> {
                     encoded(&command),
                 );
             }
-            Ok(Request::Operate { .. } | Request::ApplyIdempotent(_)) if self.is_behind() => {
+            Ok(Request::Operate { .. } | Request::ApplyIdempotent(_)) if self.must_hold() => {
                 self.hold_command(request);
             }
             Ok(Request::Operate { command, .. } | Request::ApplyIdempotent(command))

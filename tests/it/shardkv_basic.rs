@@ -1,6 +1,7 @@
 //! Groups, the shard controller and clerks in a simulated cluster, without plans or an oracle. Each
 //! test shows one property.
 
+mod full_disks;
 mod transactions;
 
 use crate::world::controller::{Master, masters, servers_of};

@@ -218,6 +218,24 @@ impl<M: StateMachine> Driver<M> {
         self.env.reply(request, labgob::encode(&report).expect("a report is small"));
     }
 
+    /// Whether this server leads, but cannot commit entries: its own disk has no room for them, or
+    /// some voter's disk has none, and the voters that report room are no majority.
+    pub(super) fn leads_full_group(&self) -> bool {
+        if !(self.admission.room.is_known() && self.node.state().1) {
+            return false;
+        }
+        let (_, members) = &*self.node.membership();
+        let unable = || {
+            let peers = members.voters.iter().filter_map(|it| self.admission.peers.get(it));
+            peers.filter(|peer| peer.report.as_ref().is_none_or(|it| it.is_exhausted))
+        };
+        let is_full_now = |peer: &PeerRoom| {
+            peer.report.is_some() && self.env.now().since(peer.asked_at) < 2 * CHECK_INTERVAL
+        };
+        self.admission.room.is_exhausted()
+            || unable().any(is_full_now) && 2 * unable().count() >= members.voters.len()
+    }
+
     /// A leader that cannot even log a delete would block its group, so another member takes over.
     fn yield_if_exhausted(&mut self) {
         if !self.node.state().1 || self.admission.room.can_log() {
@@ -242,6 +260,12 @@ impl<M: StateMachine> Driver<M> {
             search.tries += 1;
             self.node.transfer(*successor);
         }
+        self.ask_voters_for_room();
+    }
+
+    fn ask_voters_for_room(&mut self) {
+        let mut voters = self.node.membership().1.voters.clone();
+        voters.retain(|voter| *voter != self.env.id());
         for voter in voters {
             if !std::mem::replace(
                 &mut self.admission.peers.entry(voter).or_default().is_asked,
@@ -258,12 +282,14 @@ impl<M: StateMachine> Driver<M> {
         if !it.room.is_known() && self.checkpoints.exports.is_empty() {
             return false;
         }
+        let mut may_release = false;
         while let Poll::Ready(Some((member, peer))) = it.questions.poll_next_unpin(context) {
+            may_release = self.held.len() > 0;
             it.peers.insert(member, peer);
         }
         let timer = it.next_check.get_or_insert_with(|| self.env.sleep(CHECK_INTERVAL));
         if timer.poll_unpin(context).is_pending() {
-            return false;
+            return may_release;
         }
         it.next_check = None;
         // The memory engine has no upkeep, and an export keeps a whole earlier state.
@@ -277,6 +303,10 @@ impl<M: StateMachine> Driver<M> {
         }
         self.checkpoint_if_idle();
         self.yield_if_exhausted();
+        // Overdue work may be in the log, and wait for followers that have no room.
+        if self.node.state().1 && self.is_behind() {
+            self.ask_voters_for_room();
+        }
         true
     }
 }

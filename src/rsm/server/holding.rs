@@ -1,6 +1,8 @@
 //! Holds the requests of clients back while the state lacks background work that they could notice,
 //! such as the expiry of keys after a downtime. See [`Reconciler::is_behind`].
 //!
+//! Work for which the disks have no room could take any time, so requests do not wait for it.
+//!
 //! [`Reconciler::is_behind`]: crate::rsm::Reconciler::is_behind
 
 use super::Driver;
@@ -40,6 +42,10 @@ impl<M: StateMachine> Driver<M> {
         is_behind || self.lacks_own_term()
     }
 
+    pub(super) fn must_hold(&self) -> bool {
+        self.is_behind() && (self.lacks_own_term() || !self.leads_full_group())
+    }
+
     fn can_hold(&self) -> bool {
         self.node.state().1 && self.held.len() < self.config.max_waiting_reads
     }
@@ -50,7 +56,7 @@ impl<M: StateMachine> Driver<M> {
 
     /// Answers queries whose index is applied, as soon as the state is current.
     pub(super) fn answer_when_current(&mut self, readers: Readers<M>) {
-        if !self.is_behind() {
+        if !self.must_hold() {
             return readers
                 .into_iter()
                 .for_each(|(request, query)| self.answer_when_unlocked(request, query));
@@ -60,15 +66,18 @@ impl<M: StateMachine> Driver<M> {
         }
     }
 
-    /// Serves the held requests if the state has caught up, or if this server no longer leads.
+    /// Serves the held requests if they need not wait any more, or if this server no longer leads.
     pub(super) fn release_held(&mut self) -> bool {
-        if self.held.len() == 0 || self.node.state().1 && self.is_behind() {
+        if self.held.len() == 0 || self.node.state().1 && self.must_hold() {
             return false;
         }
         let HeldRequests { commands, readers } =
             std::mem::replace(&mut self.held, HeldRequests::new());
         self.answer_when_current(readers);
-        commands.into_iter().for_each(|request| self.handle(request, true));
+        for request in commands {
+            // `Reconciler::prepare` might hold the command again at once, and so without end.
+            if self.is_behind() { self.turn_away(&request) } else { self.handle(request, true) }
+        }
         true
     }
 }
