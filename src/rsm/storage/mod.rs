@@ -7,12 +7,14 @@
 //! * this file: [`Storage`], what the service and Raft call;
 //! * `files`: the jobs;
 //! * `boot`: how a server finds its log and its state when it starts;
+//! * `readers`: how long a replaced engine keeps its file;
 //! * `room`: how much of its disk it may still use;
 //! * `repair`: how it replaces them if they are damaged;
 //! * `scrub`: how a running server verifies its files.
 
 mod boot;
 mod files;
+mod readers;
 mod repair;
 pub(crate) mod room;
 mod scrub;
@@ -38,6 +40,7 @@ use futures::channel::{mpsc, oneshot};
 use futures::future::{self, BoxFuture};
 use futures::{FutureExt, StreamExt};
 use labrpc::{Env, Time, lock};
+use readers::Readers;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -76,6 +79,8 @@ struct KeptCheckpoints {
     recorded: Option<(SnapshotMeta, Arc<Stored>)>,
     /// The checkpoints that Raft has delivered, until the service restores them.
     delivered: VecDeque<Arc<Stored>>,
+    /// The reads of chunks that have begun since the service last restored a checkpoint.
+    readers: Arc<Readers>,
     /// The head before the latest one. A busy disk engine reuses its memory, to avoid page faults.
     spare_head: Bytes,
     /// See [`Storage::take_has_received`].
@@ -282,9 +287,11 @@ impl Storage {
     }
 
     /// The service has restored this checkpoint, and no longer reads the engine of an older one.
+    /// Chunks that have been requested may still need that engine, and delay its removal.
     pub(super) fn remove_engines_before(&self, stored: &Stored) {
         if let Some(file) = stored.file.clone() {
-            self.spawn(move |files| Ok(files.remove_engines_before(&file)?));
+            let job: Job = Box::new(move |files| Ok(files.remove_engines_before(&file)?));
+            Readers::queue_afterwards(&mut lock(&self.shared).readers, self.jobs.clone(), job);
         }
     }
 
@@ -309,6 +316,7 @@ impl Storage {
         });
         let storage = self.clone();
         let stored = stored.clone();
+        let reader = lock(&self.shared).readers.clone();
         Box::pin(async move {
             if let Some(turn) = turn {
                 turn.wait(&storage.env).await;
@@ -323,6 +331,7 @@ impl Storage {
                 }
                 None => stored.read(offset, length, &tuning),
             };
+            drop(reader);
             match chunk {
                 Ok(chunk) => chunk,
                 Err(error) => storage.run(|_| Err(error)).await,
