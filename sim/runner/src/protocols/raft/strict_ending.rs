@@ -16,9 +16,9 @@ use super::RaftRun;
 use super::monitor::RaftMonitor;
 use crate::execution::{LastingFault, PlanRunner, Probe, Stop};
 use crate::monitor::Monitored;
-use labrpc::NodeId;
 use labrpc::settings::{DISK_ROOM_LEFT, ROOM_MARGIN_BYTES, Setting};
 use labrpc::sim::{DiskVersion, NodeSet, SimCommand, SimDuration};
+use labrpc::{NodeId, Term};
 use sim_model::plan::{KvOp, PlannedOp, PlannedTtl, ReadMode};
 use sim_model::{ClusterProcedure, Procedure};
 use std::collections::BTreeMap;
@@ -295,6 +295,7 @@ impl PlanRunner {
             if let Some((successor, _)) =
                 self.leader_of(self.servers_in_group_of(leader)).filter(|(_, it)| *it != term)
                 && !used.get(&successor).is_some_and(|used| self.has_freed_space(successor, *used))
+                && !self.removed_server_may_depose(leader, term)
             {
                 let detail =
                     format!("{when}, {leader} gives way to {successor}, which cannot write either");
@@ -313,6 +314,15 @@ impl PlanRunner {
         self.expect_probes(when).await?;
         self.end_lasting_fault(LastingFault::FullDisk, running);
         Ok(())
+    }
+
+    /// Whether a removed server has campaigned its way into a later term. Its reply to any late
+    /// message then ends the term of this leader (§5.1), without a handover.
+    fn removed_server_may_depose(&self, leader: NodeId, term: Term) -> bool {
+        let group = self.servers_in_group_of(leader);
+        group.minus(self.members(group)).iter().any(|node| {
+            self.with_ghost_state(node, |known| known.memory(node).is_some_and(|it| it.term > term))
+        })
     }
 
     /// Whether a server has shrunk its files so much that it can write entries again.
