@@ -237,10 +237,12 @@ impl Oracles {
         index: Index,
         [snapshot, disk]: [u64; 2],
     ) -> Option<Violation> {
+        let applied = self.ghost_state_of_group(group).server(node).applied;
         let storage = &mut self.replies.as_mut()?.storage;
-        let detail = storage
-            .check_snapshot(node, group.log_position(index), snapshot, disk, self.threshold)
-            .err()?;
+        let place = group.log_position(index);
+        let outcome = storage.check_snapshot(node, place, snapshot, disk, self.threshold);
+        storage.note_applied(node, applied);
+        let detail = outcome.err()?;
         Some(self.with_group(group.0, runner_violation("shard-storage", detail, stamp)))
     }
 

@@ -50,8 +50,16 @@ struct IncomingShard {
 pub struct StorageBounds {
     groups: BTreeMap<u32, GroupShards>,
     incoming: Vec<IncomingShard>,
-    /// The last entry that the latest snapshot of each server covers.
-    snapshots: BTreeMap<NodeId, Index>,
+    snapshots: BTreeMap<NodeId, ServerSnapshots>,
+}
+
+/// The snapshots of a server, each by the last entry that it covers.
+#[derive(Debug, Default)]
+struct ServerSnapshots {
+    latest: Index,
+    previous: Index,
+    /// The last entry that the server had applied when the latest one became durable.
+    applied: Index,
 }
 
 impl StorageBounds {
@@ -144,6 +152,12 @@ impl StorageBounds {
         most + self.incoming.iter().filter(is_incoming).map(|incoming| incoming.bytes).sum::<u64>()
     }
 
+    /// Records the last entry that a server has applied. Call this after each
+    /// [`StorageBounds::check_snapshot`].
+    pub fn note_applied(&mut self, node: NodeId, applied: Index) {
+        self.snapshots.entry(node).or_default().applied = applied;
+    }
+
     /// Checks the sizes in bytes of a durable snapshot up to `place`, and of all files on the disk.
     /// `threshold` is the size of the log at which a snapshot is due.
     pub fn check_snapshot(
@@ -154,7 +168,11 @@ impl StorageBounds {
         disk: u64,
         threshold: u64,
     ) -> CheckResult {
-        let before = self.snapshots.insert(node, place.index).unwrap_or_default();
+        let known = self.snapshots.entry(node).or_default();
+        // If this snapshot began before the last one was durable, the removal of that one's
+        // predecessor had to queue behind it.
+        let before = if place.index <= known.applied { known.previous } else { known.latest };
+        known.previous = std::mem::replace(&mut known.latest, place.index);
         let Some(bytes) = self.bytes(place) else { return Ok(()) };
         let allowed = ENCODING_FACTOR * bytes + SLACK;
         if snapshot > allowed {
@@ -271,6 +289,20 @@ mod tests {
             shards.0.check_snapshot(NodeId(2), place(2, 12), 0, both, 100).is_err(),
             "the previous snapshot no longer has the copy"
         );
+    }
+
+    #[test]
+    fn a_snapshot_that_overlaps_the_previous_one_delays_the_removal_by_one_snapshot() {
+        let mut shards = Shards::installed();
+        assert_eq!(shards.snapshot(2, 8, FULL), Ok(()));
+        shards.change(2, 10, 2, ShardChange::Deleted);
+        let outcomes = [11, 12, 13].map(|index| {
+            let disk = DISK_FACTOR * FULL;
+            let outcome = shards.0.check_snapshot(NodeId(2), place(2, index), 0, disk, 100);
+            shards.0.note_applied(NodeId(2), Index(13));
+            outcome.is_ok()
+        });
+        assert_eq!(outcomes, [true, true, false]);
     }
 
     #[test]
