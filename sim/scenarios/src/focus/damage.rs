@@ -33,6 +33,8 @@ pub(super) const FOCUS: Focus = Focus {
 const ROUNDS: u64 = 5;
 /// The size of a page of an engine, in bytes. The first two pages hold the copies of its header.
 const PAGE: u64 = 4 << 10;
+/// Every header has at least this many bytes. No checksum covers the zeros that follow it.
+const SHORTEST_HEADER: u64 = 16;
 /// The number and the size in bytes of values that no client reads. They fill several pages.
 const COLD_KEYS: u64 = 16;
 const COLD_VALUE: usize = 2_200;
@@ -213,6 +215,7 @@ fn damage_visibly(rng: &mut Rng, plan: &mut Plan, nth: u64) {
     }
     // This also ends the damage to pages, which could otherwise stop a server in a later round.
     for file in ["state-", "state.incoming"] {
+        let offset = offset % SHORTEST_HEADER;
         plan.act(flip(file, offset, false)).act(flip(file, PAGE + offset, false));
     }
     if !damages_log {
