@@ -9,6 +9,7 @@
 //! further session.
 
 use super::attempt::{self, Attempt, BatchResult};
+use super::sharing::{Occurrence, Writers};
 use crate::client::Client;
 use crate::gateway::Context;
 use kvapi::{MAX_BATCH_BYTES, MAX_BATCH_OPS, Txn, TxnReply};
@@ -16,14 +17,14 @@ use shardlab::shardmaster::GroupId;
 use std::collections::VecDeque;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 /// A lane whose batch has been in flight this long is *stalled*. It then looks for windows that
 /// have reached their deadlines, at the same interval.
-pub const STALL_TIME: Duration = Duration::from_millis(100);
+const STALL_TIME: Duration = Duration::from_millis(100);
 /// How many windows of a lane are retried at a time, so that one locked key cannot take all turns.
 const MAX_RETRIES: usize = 8;
 /// The pause between two retries doubles from the first of these to the second.
@@ -35,8 +36,11 @@ const RETRY_TIME: Duration = Duration::from_millis(500);
 /// Where the keys of a lane's batches are.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Reach {
-    /// A group executes a batch up to the first locked key. So if nothing was executed, the first
-    /// window is blocked.
+    /// In one group, and the first key of each window in one shard. A group executes a batch up to
+    /// the first locked key. So if nothing was executed, the first window is blocked.
+    OneShard,
+    /// Anywhere in one group. At the first sign of trouble, such a lane hands back all windows that
+    /// cannot have had an effect, so that they do not wait for the shards of others.
     OneGroup,
     /// A locked key of any window blocks the whole batch.
     SeveralGroups,
@@ -74,7 +78,7 @@ struct SentWindow {
 pub struct Lane {
     pub reach: Reach,
     arrivals: mpsc::UnboundedSender<QueuedWindow>,
-    is_stalled: Arc<AtomicBool>,
+    pub(super) writers: Writers,
     /// See [`super::memory::WindowMemory::reserve`].
     pub queued_bytes: AtomicUsize,
     /// One permit for each of [`MAX_RETRIES`].
@@ -82,25 +86,17 @@ pub struct Lane {
 }
 
 impl Lane {
-    pub fn new(reach: Reach) -> (Lane, LaneBacklog) {
+    /// The lane notes in `trouble` when it stalls, or when a group leaves out part of a batch.
+    pub(super) fn new(reach: Reach, trouble: Arc<Occurrence>) -> (Lane, LaneBacklog) {
         let (sender, arrivals) = mpsc::unbounded_channel();
         let lane = Lane {
             reach,
             arrivals: sender,
-            is_stalled: Arc::default(),
+            writers: Writers::default(),
             queued_bytes: AtomicUsize::new(0),
             retries: Semaphore::new(MAX_RETRIES),
         };
-        let is_stalled = lane.is_stalled.clone();
-        (
-            lane,
-            LaneBacklog { reach, arrivals, waiting: VecDeque::new(), sent: Vec::new(), is_stalled },
-        )
-    }
-
-    /// See [`STALL_TIME`].
-    pub fn is_stalled(&self) -> bool {
-        self.is_stalled.load(Relaxed)
+        (lane, LaneBacklog { reach, arrivals, waiting: VecDeque::new(), sent: Vec::new(), trouble })
     }
 
     /// Queues a window that fits into a batch. The future returns the window with the result,
@@ -156,7 +152,7 @@ pub struct LaneBacklog {
     /// The windows for the next batches, oldest first.
     waiting: VecDeque<QueuedWindow>,
     sent: Vec<SentWindow>,
-    is_stalled: Arc<AtomicBool>,
+    trouble: Arc<Occurrence>,
 }
 
 impl LaneBacklog {
@@ -184,12 +180,23 @@ impl LaneBacklog {
     /// Waits for the batch, and meanwhile answers the windows that reach their deadlines.
     async fn supervise<T>(&mut self, mut batch: Pin<&mut impl Future<Output = T>>) -> T {
         loop {
-            let result = timeout(STALL_TIME, &mut batch).await;
-            self.is_stalled.store(result.is_err(), Relaxed);
-            match result {
+            match timeout(STALL_TIME, &mut batch).await {
                 Ok(result) => return result,
-                Err(_) => self.time_out(Instant::now()),
+                Err(_) => self.on_trouble(Instant::now()),
             }
+        }
+    }
+
+    /// The lane is stalled, or the group has left out part of a batch.
+    fn on_trouble(&mut self, now: Instant) {
+        self.time_out(now);
+        if self.reach != Reach::SeveralGroups {
+            self.trouble.note(now);
+        }
+        if self.reach == Reach::OneGroup {
+            let only_reads = |it: &mut QueuedWindow| it.txns.iter().all(Txn::is_read_only);
+            let reads = self.sent.iter_mut().filter_map(|sent| sent.window.take_if(only_reads));
+            reads.chain(self.waiting.drain(..)).for_each(|it| it.answer(|_| Attempt::Blocked));
         }
     }
 
@@ -233,7 +240,7 @@ impl LaneBacklog {
         let is_shared = self.sent.len() > 1;
         let error = match result {
             Ok(Some(replies)) => return self.distribute(replies),
-            Ok(None) if self.reach == Reach::OneGroup => {
+            Ok(None) if self.reach != Reach::SeveralGroups => {
                 if let Some(first) = self.sent[0].window.take() {
                     first.answer(|_| Attempt::Blocked);
                 }
@@ -254,6 +261,7 @@ impl LaneBacklog {
 
     /// Gives each window its replies. Those that the cluster has left out begin the next batch.
     fn distribute(&mut self, replies: Vec<TxnReply>) {
+        let is_partial = replies.len() < self.sent.iter().map(|sent| sent.len).sum();
         let mut replies = replies.into_iter();
         let mut left_out = Vec::new();
         for SentWindow { len, window } in self.sent.drain(..) {
@@ -266,6 +274,9 @@ impl LaneBacklog {
             }
         }
         left_out.into_iter().rev().for_each(|window| self.waiting.push_front(window));
+        if is_partial {
+            self.on_trouble(Instant::now());
+        }
     }
 }
 

@@ -18,11 +18,11 @@ struct TestLane {
 
 impl TestLane {
     fn new() -> TestLane {
-        TestLane::of(Reach::OneGroup)
+        TestLane::of(Reach::OneShard)
     }
 
     fn of(reach: Reach) -> TestLane {
-        let (lane, backlog) = Lane::new(reach);
+        let (lane, backlog) = Lane::new(reach, Arc::default());
         TestLane { lane, backlog }
     }
 
@@ -104,7 +104,7 @@ fn a_failed_batch_is_not_sent_again_and_only_its_writes_can_have_an_unknown_outc
 
 #[test]
 fn the_windows_that_may_have_blocked_a_batch_leave_the_lane() {
-    for (reach, blocked) in [(Reach::OneGroup, 1), (Reach::SeveralGroups, 2)] {
+    for (reach, blocked) in [(Reach::OneShard, 1), (Reach::SeveralGroups, 2)] {
         let mut lane = TestLane::of(reach);
         let attempts = [1, 2].map(|by| lane.submit(&[incr(by)]));
         lane.batch();
@@ -150,4 +150,35 @@ fn windows_time_out_while_their_batch_is_still_in_flight() {
     lane.commit(1);
     assert_eq!((&mut later).now_or_never(), None, "the late reply belongs to the first one");
     assert_eq!(lane.batch(), [incr(3)]);
+}
+
+#[test]
+fn a_stalled_lane_of_a_group_keeps_only_the_writes_that_it_has_sent() {
+    let mut it = TestLane::of(Reach::OneGroup);
+    let [mut sent_write, sent_read] = [incr(1), get()].map(|txn| it.submit(&[txn]));
+    assert_eq!(it.batch().len(), 2);
+    let unsent = it.submit(&[incr(2)]);
+    let now = Instant::now();
+    assert!(!it.backlog.trouble.is_recent(now));
+
+    it.backlog.on_trouble(now);
+    assert!(it.backlog.trouble.is_recent(now));
+    assert_eq!(sent_read.now_or_never(), Some(Attempt::Blocked));
+    assert_eq!(unsent.now_or_never(), Some(Attempt::Blocked));
+    assert_eq!((&mut sent_write).now_or_never(), None);
+    it.commit(2);
+    assert_eq!(sent_write.now_or_never(), committed(1));
+}
+
+#[test]
+fn a_lane_of_a_group_hands_back_the_windows_that_the_group_leaves_out() {
+    let mut it = TestLane::of(Reach::OneGroup);
+    let [executed, left_out, behind] = [1, 2, 3].map(|by| it.submit(&[incr(by)]));
+    it.batch();
+    it.commit(1);
+    assert_eq!(executed.now_or_never(), committed(1));
+    assert_eq!(left_out.now_or_never(), Some(Attempt::Blocked));
+    assert_eq!(behind.now_or_never(), Some(Attempt::Blocked));
+    assert!(it.batch().is_empty());
+    assert!(it.backlog.trouble.is_recent(Instant::now()));
 }

@@ -5,14 +5,15 @@
 //!
 //! | window | lane | because the batch |
 //! |---|---|---|
-//! | writes in one group | of its first key's shard | waits while that shard, which has its session, moves |
-//! | only reads in one group | of the group's reads | needs one read index, and no log entry |
+//! | is in one group | of the group's reads or writes, if [`super::sharing`] allows | needs one read index or one log entry |
+//! | otherwise, or if that lane hands it back | of its first key's shard | waits while that shard, which has its session, moves |
 //! | spans groups | of the reads or the writes for these groups | waits while any of them is down |
 
 use super::attempt::Attempt;
-use super::lane::{Lane, Reach, STALL_TIME};
+use super::lane::{Lane, Reach};
 use super::memory::WindowMemory;
 use super::observer::RequestObserver;
+use super::sharing::Occurrence;
 use crate::client::disks::explain_refusal;
 use crate::gateway::Context;
 use kvapi::{Txn, shard_of_slot, slot_of};
@@ -69,6 +70,10 @@ pub(super) struct Lanes {
     of_groups: Mutex<BTreeMap<LaneName, Arc<Lane>>>,
     /// The most lanes for sets of several groups. Further sets share those of [`GroupSet::ALL`].
     max_spanning: usize,
+    /// Whether the sessions suffice for a lane with the writes of each group.
+    shares_writes: bool,
+    /// See [`Lane::new`].
+    trouble: Arc<Occurrence>,
     /// One for each lane. They end when this is dropped.
     tasks: Mutex<JoinSet<()>>,
     memory: WindowMemory,
@@ -81,12 +86,15 @@ impl Lanes {
             context,
             of_shards: Vec::new(),
             of_groups: Mutex::default(),
-            // The shard's own lane has one, and so have the two lanes for all groups.
-            max_spanning: sessions.saturating_sub(3),
+            // The shard's lane has one, and so have the two lanes for all groups. The next one is
+            // for the writes of its group.
+            max_spanning: sessions.saturating_sub(4),
+            shares_writes: sessions > 3,
+            trouble: Arc::default(),
             tasks: Mutex::default(),
             memory: WindowMemory::default(),
         };
-        lanes.of_shards = (0..shards).map(|_| lanes.start_lane(Reach::OneGroup)).collect();
+        lanes.of_shards = (0..shards).map(|_| lanes.start_lane(Reach::OneShard)).collect();
         lanes
     }
 
@@ -95,7 +103,7 @@ impl Lanes {
     }
 
     fn start_lane(&self, reach: Reach) -> Lane {
-        let (lane, backlog) = Lane::new(reach);
+        let (lane, backlog) = Lane::new(reach, self.trouble.clone());
         let context = self.context.clone();
         labrpc::lock(&self.tasks).spawn(async move { backlog.run(&context.client).await });
         lane
@@ -120,11 +128,7 @@ impl Lanes {
     }
 
     /// See [`protocols::Backend::execute`]. `interface` names the protocol in the metrics.
-    pub(super) async fn execute(
-        &self,
-        mut window: Vec<Txn>,
-        interface: &'static str,
-    ) -> BatchOutcome {
+    pub(super) async fn execute(&self, window: Vec<Txn>, interface: &'static str) -> BatchOutcome {
         let since = Instant::now();
         let observer = RequestObserver { context: &self.context, interface };
         let is_read_only = window.iter().all(Txn::is_read_only);
@@ -139,19 +143,15 @@ impl Lanes {
             let results = vec![Err(BackendError::NotExecuted(LANE_IS_FULL.into())); window.len()];
             return BatchOutcome::new(window, results);
         };
-        let mut of_group = None;
-        if is_read_only && groups.len() == 1 {
-            (window, of_group) = self.read_with_group(name, window, since).await;
-        }
         let deadline = since + REPLY_TIMEOUT;
         // A flush takes effect at one instant only as a batch of its own. Guards share no two-phase
         // commit with others, so they would only wait for each other in the lane.
         let goes_alone =
             window[0].as_clear().is_some() || (spanning.is_some() && !window[0].guards.is_empty());
-        let (window, attempt) = match of_group {
-            Some(attempt) => (window, attempt),
-            None if goes_alone => (window, Attempt::Blocked),
-            None => lane.submit(window, deadline).await,
+        let (window, attempt) = match groups.len() {
+            _ if goes_alone => (window, Attempt::Blocked),
+            1 => self.submit_in_group(name, lane, window, deadline).await,
+            _ => lane.submit(window, deadline).await,
         };
         let mut results = match attempt {
             Attempt::Finished(results) => results,
@@ -162,23 +162,24 @@ impl Lanes {
         BatchOutcome { reservation, ..BatchOutcome::new(window, results) }
     }
 
-    /// Tries a read in the lane of its group. That lane stalls if the first shard of its batch is
-    /// moving. But a read can be sent twice, so it then gives up and returns `None`, and the read
-    /// goes to the lane of its own shard.
-    async fn read_with_group(
+    /// Submits a window to the lane of its group if it can, and otherwise to that of its shard.
+    async fn submit_in_group(
         &self,
         name: LaneName,
-        window: Vec<Txn>,
-        since: Instant,
-    ) -> (Vec<Txn>, Option<Attempt>) {
-        let lane = self.lane_of_groups(name);
-        if lane.is_stalled() {
-            return (window, None);
+        of_shard: &Lane,
+        mut window: Vec<Txn>,
+        deadline: Instant,
+    ) -> (Vec<Txn>, Attempt) {
+        let (of_group, now) = (self.lane_of_groups(name), Instant::now());
+        let _writer = (!name.is_read_only).then(|| of_group.writers.enter(now));
+        let gains = name.is_read_only || (self.shares_writes && of_group.writers.are_many(now));
+        if gains && !self.trouble.is_recent(now) {
+            match of_group.submit(window, deadline).await {
+                (returned, Attempt::Blocked) => window = returned,
+                ended => return ended,
+            }
         }
-        match lane.submit(window, since + STALL_TIME).await {
-            (window, Attempt::Finished(results)) if results[0].is_err() => (window, None),
-            (window, attempt) => (window, Some(attempt)),
-        }
+        of_shard.submit(window, deadline).await
     }
 
     /// Gets the results of a window that its lane has handed back.
@@ -190,7 +191,7 @@ impl Lanes {
         deadline: Instant,
     ) -> Vec<TxnResult> {
         let client = &self.context.client;
-        let first_key = window[0].keys().next().filter(|_| lane.reach == Reach::OneGroup);
+        let first_key = window[0].keys().next().filter(|_| lane.reach == Reach::OneShard);
         let group = first_key.and_then(|key| client.locate(key)).map(|(_, group)| group);
         if attempt == Attempt::Blocked {
             attempt = lane.send_alone(&self.context, window, group, deadline).await;

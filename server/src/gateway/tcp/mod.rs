@@ -5,6 +5,7 @@
 //! * `services`: what each port does with these bytes;
 //! * `backend`: the store, as the protocols see it;
 //! * `lanes`: chooses a lane for each window of commands; `lane`: merges windows into batches;
+//! * `sharing`: when the shards of a group share a lane;
 //! * `attempt`: sends a batch; `memory`: bounds the windows and their results;
 //! * `observer`: counts transactions in the metrics and in the load;
 //! * `topology`: the owners of the shards, and the live nodes.
@@ -19,6 +20,7 @@ mod listener;
 mod memory;
 mod observer;
 mod services;
+mod sharing;
 mod topology;
 
 use super::Context;
