@@ -115,6 +115,7 @@ class ClientTest(unittest.TestCase):
             self.kv.put(key, value)
         self.assertTrue(list(self.other.scan("{large}")) == items)
         self.assertTrue(list(self.other.scan("{large}", limit=3)) == items[:3])
+        self.assertEqual(list(self.other.scan_keys("{large}")), [key for key, _ in items])
         with self.assertRaises(Compacted):
             next(self.watch("{large}", cursor=cursor))
 

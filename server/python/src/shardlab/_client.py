@@ -130,13 +130,22 @@ class Client:
         self, prefix: str | bytes = b"", *, limit: int | None = None
     ) -> Iterator[tuple[bytes, bytes]]:
         """Yields the keys with a prefix and their values, in ascending order. It is no snapshot."""
+        return ((item.key, item.value) for item in self._list(prefix, limit, keys_only=False))
+
+    def scan_keys(self, prefix: str | bytes = b"", *, limit: int | None = None) -> Iterator[bytes]:
+        """Like `scan`, but yields only the keys, and fetches no values."""
+        return (item.key for item in self._list(prefix, limit, keys_only=True))
+
+    def _list(self, prefix: str | bytes, limit: int | None, *, keys_only: bool) -> Iterator[Any]:
         if limit is not None and limit < 0:
             raise ValueError(f"`limit` is {limit}: use a number of keys, or None for all")
         cursor, remaining = "", math.inf if limit is None else limit
         while remaining > 0:
             size = min(remaining, _PAGE)
-            page = self._transport.call("Scan", prefix=_to_bytes(prefix), limit=size, cursor=cursor)
-            yield from ((item.key, item.value) for item in page.items)
+            page = self._transport.call(
+                "Scan", prefix=_to_bytes(prefix), limit=size, cursor=cursor, keys_only=keys_only
+            )
+            yield from page.items
             cursor, remaining = page.cursor, remaining - len(page.items)
             if not cursor:
                 return
