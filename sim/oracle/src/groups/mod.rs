@@ -240,9 +240,8 @@ impl Oracles {
         let applied = self.ghost_state_of_group(group).server(node).applied;
         let storage = &mut self.replies.as_mut()?.storage;
         let place = group.log_position(index);
-        let outcome = storage.check_snapshot(node, place, snapshot, disk, self.threshold);
-        storage.note_applied(node, applied);
-        let detail = outcome.err()?;
+        let detail =
+            storage.check_snapshot((node, applied), place, snapshot, disk, self.threshold).err()?;
         Some(self.with_group(group.0, runner_violation("shard-storage", detail, stamp)))
     }
 

@@ -50,15 +50,15 @@ struct IncomingShard {
 pub struct StorageBounds {
     groups: BTreeMap<u32, GroupShards>,
     incoming: Vec<IncomingShard>,
-    snapshots: BTreeMap<NodeId, ServerSnapshots>,
+    /// The snapshots that the disk of each server may hold, oldest first.
+    snapshots: BTreeMap<NodeId, Vec<DurableSnapshot>>,
 }
 
-/// The snapshots of a server, each by the last entry that it covers.
-#[derive(Debug, Default)]
-struct ServerSnapshots {
-    latest: Index,
-    previous: Index,
-    /// The last entry that the server had applied when the latest one became durable.
+#[derive(Debug)]
+struct DurableSnapshot {
+    /// The last entry that it covers.
+    index: Index,
+    /// The last entry that the server had applied when it became durable.
     applied: Index,
 }
 
@@ -152,27 +152,24 @@ impl StorageBounds {
         most + self.incoming.iter().filter(is_incoming).map(|incoming| incoming.bytes).sum::<u64>()
     }
 
-    /// Records the last entry that a server has applied. Call this after each
-    /// [`StorageBounds::check_snapshot`].
-    pub fn note_applied(&mut self, node: NodeId, applied: Index) {
-        self.snapshots.entry(node).or_default().applied = applied;
-    }
-
     /// Checks the sizes in bytes of a durable snapshot up to `place`, and of all files on the disk.
-    /// `threshold` is the size of the log at which a snapshot is due.
+    /// `threshold` is the size of the log at which a snapshot is due, and `applied` the last entry
+    /// that the server has applied.
     pub fn check_snapshot(
         &mut self,
-        node: NodeId,
+        (node, applied): (NodeId, Index),
         place: LogPosition,
         snapshot: u64,
         disk: u64,
         threshold: u64,
     ) -> CheckResult {
         let known = self.snapshots.entry(node).or_default();
-        // If this snapshot began before the last one was durable, the removal of that one's
-        // predecessor had to queue behind it.
-        let before = if place.index <= known.applied { known.previous } else { known.latest };
-        known.previous = std::mem::replace(&mut known.latest, place.index);
+        // The disk may hold the last snapshot that was durable when this one began, because its
+        // removal queues behind those that have begun since.
+        let preceding = known.iter().rposition(|earlier| earlier.applied < place.index);
+        known.drain(..preceding.unwrap_or(0));
+        let before = preceding.map_or(Index(0), |_| known[0].index);
+        known.push(DurableSnapshot { index: place.index, applied });
         let Some(bytes) = self.bytes(place) else { return Ok(()) };
         let allowed = ENCODING_FACTOR * bytes + SLACK;
         if snapshot > allowed {
@@ -238,7 +235,7 @@ mod tests {
         }
 
         fn snapshot(&mut self, group: u32, index: u64, bytes: u64) -> CheckResult {
-            self.0.check_snapshot(NodeId(group), place(group, index), bytes, bytes, 100)
+            self.0.check_snapshot((NodeId(group), Index(0)), place(group, index), bytes, bytes, 100)
         }
     }
 
@@ -284,25 +281,26 @@ mod tests {
         assert_eq!(shards.snapshot(2, 8, FULL), Ok(()));
         shards.change(2, 10, 2, ShardChange::Deleted);
         let both = DISK_FACTOR * (FULL + SLACK) + DISK_SLACK;
-        assert_eq!(shards.0.check_snapshot(NodeId(2), place(2, 11), 0, both, 100), Ok(()));
+        assert_eq!(
+            shards.0.check_snapshot((NodeId(2), Index(0)), place(2, 11), 0, both, 100),
+            Ok(())
+        );
         assert!(
-            shards.0.check_snapshot(NodeId(2), place(2, 12), 0, both, 100).is_err(),
+            shards.0.check_snapshot((NodeId(2), Index(0)), place(2, 12), 0, both, 100).is_err(),
             "the previous snapshot no longer has the copy"
         );
     }
 
     #[test]
-    fn a_snapshot_that_overlaps_the_previous_one_delays_the_removal_by_one_snapshot() {
+    fn a_removal_may_wait_only_for_the_snapshots_that_have_already_begun() {
         let mut shards = Shards::installed();
         assert_eq!(shards.snapshot(2, 8, FULL), Ok(()));
         shards.change(2, 10, 2, ShardChange::Deleted);
-        let outcomes = [11, 12, 13].map(|index| {
-            let disk = DISK_FACTOR * FULL;
-            let outcome = shards.0.check_snapshot(NodeId(2), place(2, index), 0, disk, 100);
-            shards.0.note_applied(NodeId(2), Index(13));
-            outcome.is_ok()
+        let outcomes = [11, 12, 13, 14].map(|index| {
+            let server = (NodeId(2), Index(index.max(13)));
+            shards.0.check_snapshot(server, place(2, index), 0, DISK_FACTOR * FULL, 100).is_ok()
         });
-        assert_eq!(outcomes, [true, true, false]);
+        assert_eq!(outcomes, [true, true, true, false]);
     }
 
     #[test]
@@ -319,11 +317,14 @@ mod tests {
     fn a_disk_that_only_grows_is_a_violation() {
         let mut shards = Shards::created();
         let most = DISK_FACTOR * (FULL + SLACK) + DISK_SLACK;
-        assert_eq!(shards.0.check_snapshot(NodeId(2), place(2, 2), SIZE, most, 100), Ok(()));
+        assert_eq!(
+            shards.0.check_snapshot((NodeId(2), Index(0)), place(2, 2), SIZE, most, 100),
+            Ok(())
+        );
         assert!(
             shards
                 .0
-                .check_snapshot(NodeId(2), place(2, 2), SIZE, most + 1, 100)
+                .check_snapshot((NodeId(2), Index(0)), place(2, 2), SIZE, most + 1, 100)
                 .unwrap_err()
                 .contains("the disk holds")
         );
