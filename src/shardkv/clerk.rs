@@ -114,6 +114,11 @@ impl Clerk {
         self.groups.values_mut().for_each(|link| link.clerk.set_retry_policy(retry_policy));
     }
 
+    /// How long an operation may take.
+    pub(crate) fn deadline(&self) -> std::time::Duration {
+        self.retry_policy.deadline
+    }
+
     /// Tells the clerk that these servers seem to be down, so that it starts looking for a leader
     /// elsewhere. If one of them is the leader after all, the only cost is a redirect.
     pub fn avoid(&mut self, silent: &[NodeId]) {
