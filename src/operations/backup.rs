@@ -192,7 +192,14 @@ impl ShardCollector<'_> {
         let mut groups = self.sources(config).await;
         groups.retain(|group, _| !failed.contains(group));
         let asking = groups.into_iter().map(async |(group, servers)| {
-            SourceGroup::ask(self.client, group, servers).await.ok_or(group)
+            if let Some(source) = SourceGroup::ask(self.client, group, servers.clone()).await {
+                return Ok(source);
+            }
+            // After an interrupted change of members, the configuration may lack the leader.
+            let voters = self.led_groups().await.remove(&group);
+            let voters =
+                voters.filter(|it| !it.iter().all(|id| servers.contains(id))).ok_or(group)?;
+            SourceGroup::ask(self.client, group, voters).await.ok_or(group)
         });
         let mut sources = Vec::new();
         for answer in join_all(asking).await {

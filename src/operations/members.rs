@@ -5,6 +5,9 @@ use super::node::MembershipChangeReply;
 use super::role::NodeRole;
 use crate::bugs::bug;
 use crate::procedure::ProcedureError;
+use crate::rsm::{RetryPolicy, ServiceClerk};
+use crate::shardkv::{GroupQuery, KINDS, ShardKv};
+use crate::shardmaster::GroupId;
 use labrpc::NodeId;
 
 impl ClusterProcedures<'_> {
@@ -72,6 +75,28 @@ impl ClusterProcedures<'_> {
             self.0.publish().await;
         }
         Ok(())
+    }
+
+    /// Corrects the servers of a group that has just joined. A change of members that has ended
+    /// while the join was on its way has found no servers to update.
+    pub(super) async fn record_missed_change(&self, group: GroupId) -> Result<(), ClusterError> {
+        // A further change may overtake the correction.
+        loop {
+            let configured = self.configuration().await?.groups.remove(&group);
+            let view = self.view(NodeRole::Group(group)).await;
+            let Some((configured, leader)) = configured.zip(view.leader()) else { return Ok(()) };
+            if same_nodes(&configured, &leader.members.voters) {
+                return Ok(());
+            }
+            // A deposed leader may have older members, and cannot answer a query.
+            let policy = RetryPolicy { deadline: ADMIN_TIMEOUT, ..self.retry_policy() };
+            let mut clerk =
+                ServiceClerk::<ShardKv>::new(self.env(), vec![leader.id], KINDS, policy);
+            if clerk.query(GroupQuery::Status).await.is_err() {
+                return Ok(());
+            }
+            self.set_group_servers(group, &leader.members.voters).await?;
+        }
     }
 
     async fn timed_out(&self, role: NodeRole, reason: &str) -> ClusterError {

@@ -122,7 +122,11 @@ impl ClusterProcedures<'_> {
     /// majority, the group could not serve the shards that it gets.
     pub async fn join(&self, group: GroupId) -> Result<ConfigNum, ClusterError> {
         self.wait_for_majority(group).await?;
-        self.join_all(&[group]).await
+        let joined = self.join_all(&[group]).await;
+        if matches!(joined, Ok(_) | Err(ClusterError::Refused(Refusal::AlreadyJoined(_)))) {
+            self.record_missed_change(group).await?;
+        }
+        joined
     }
 
     /// Waits until a majority of the servers of a group replies.
