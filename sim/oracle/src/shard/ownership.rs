@@ -247,6 +247,11 @@ impl Ownership {
         })
     }
 
+    /// The number of configurations that the groups have adopted, all together.
+    pub fn adoptions(&self) -> u64 {
+        self.adopted.values().sum()
+    }
+
     /// Describes how the replica groups differ from the latest configuration, if they do: a group
     /// has not adopted this configuration, or a shard is not served by its owner. `groups` are the
     /// numbers of all replica groups. A group without shards also adopts every configuration, even

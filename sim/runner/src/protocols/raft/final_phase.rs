@@ -204,10 +204,13 @@ impl PlanRunner {
 
     /// Waits until all replica groups have adopted the latest configuration, each shard is served
     /// by its owner, and all other copies of installed shards are deleted.
+    ///
+    /// A backlog of configurations takes as long as its shards have chunks. So the groups get
+    /// another timeout if they have adopted a configuration, and were busy all the time.
     pub(super) async fn expect_settled_shards(
         &mut self,
         timeout: Duration,
-        deadline: Time,
+        mut deadline: Time,
     ) -> Result<(), Stop> {
         let unsettled = |runner: &PlanRunner| {
             // If there are several groups, group 1 is the shard controller.
@@ -221,16 +224,36 @@ impl PlanRunner {
             })
         };
         let settled = |runner: &mut PlanRunner| unsettled(runner).is_none().then_some(());
-        if self.wait_until(deadline, settled).await.is_none() {
+        let mut before = self.migration_work();
+        let mut waited = timeout;
+        while self.wait_until(deadline, settled).await.is_none() {
+            let now = self.migration_work();
+            if now.drains_backlog(&std::mem::replace(&mut before, now)) {
+                deadline = now.at + timeout;
+                waited += timeout;
+                continue;
+            }
             let why = unsettled(self)
                 .unwrap_or_else(|| "the last shard had only just reached its owner".into());
             let lesson = "Each step of a move must be repeated until it succeeds, also by a new \
                           leader and without any client. Find the last step for this shard or \
                           group, and the request that should have followed.";
-            let detail = format!("{timeout:?} after all faults ended, {why}");
-            self.violate_for("convergence", detail, Cause::lesson(lesson))?;
+            let detail = format!("{waited:?} after all faults ended, {why}");
+            return self.violate_for("convergence", detail, Cause::lesson(lesson));
         }
         Ok(())
+    }
+
+    fn migration_work(&self) -> MigrationWork {
+        let servers = self.by_group(self.all()).into_iter().skip(1).flat_map(|it| it.iter().next());
+        let entries = servers.map(|it| self.with_ghost_state(it, |known| known.commit_index().0));
+        MigrationWork {
+            at: self.lab.now(),
+            adoptions: self
+                .lab
+                .with_monitor_as(|it: &mut RaftMonitor| it.shards.ownership.adoptions()),
+            entries: entries.sum(),
+        }
     }
 
     /// Waits until these servers of one group have the same state. Returns the difference that is
@@ -256,6 +279,25 @@ impl PlanRunner {
                 ("the servers had only just become equal".into(), Cause::default())
             }),
         })
+    }
+}
+
+/// What the replica groups have done up to some time.
+#[derive(Clone, Copy)]
+struct MigrationWork {
+    at: Time,
+    adoptions: u64,
+    /// Committed entries. Each chunk of a shard takes one.
+    entries: u64,
+}
+
+impl MigrationWork {
+    /// Groups that commit less often than this are waiting, and not moving chunks.
+    const CHUNK_TIME: Duration = Duration::from_millis(100);
+
+    fn drains_backlog(&self, before: &MigrationWork) -> bool {
+        let busy = Self::CHUNK_TIME * self.entries.saturating_sub(before.entries) as u32;
+        self.adoptions > before.adoptions && busy >= self.at.since(before.at)
     }
 }
 
@@ -287,4 +329,14 @@ fn difference(known: &GhostState, nodes: NodeSet, term: Term) -> Option<(String,
         let evidence = Some(format!("the log of {odd} differs from that of another server"));
         (format!("the logs end at {ends:?}"), Cause { evidence, lesson: None, symptom: None })
     })
+}
+
+#[cfg(test)]
+#[test]
+fn only_groups_that_adopt_configurations_and_stay_busy_get_more_time() {
+    let before = MigrationWork { at: Time::ZERO, adoptions: 5, entries: 50 };
+    let at = Time::ZERO + Duration::from_secs(10);
+    let drains =
+        |(adoptions, entries)| MigrationWork { at, adoptions, entries }.drains_backlog(&before);
+    assert_eq!([(6, 150), (5, 5_000), (20, 149)].map(drains), [true, false, false]);
 }
