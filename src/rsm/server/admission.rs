@@ -227,7 +227,8 @@ impl<M: StateMachine> Driver<M> {
         let (_, members) = &*self.node.membership();
         let unable = || {
             let peers = members.voters.iter().filter_map(|it| self.admission.peers.get(it));
-            peers.filter(|peer| peer.report.as_ref().is_none_or(|it| it.is_exhausted))
+            let asked = peers.filter(|peer| peer.asked_at != Time::ZERO);
+            asked.filter(|peer| peer.report.as_ref().is_none_or(|it| it.is_exhausted))
         };
         let is_full_now = |peer: &PeerRoom| {
             peer.report.is_some() && self.env.now().since(peer.asked_at) < 2 * CHECK_INTERVAL

@@ -75,8 +75,9 @@ impl<M: StateMachine> Driver<M> {
             std::mem::replace(&mut self.held, HeldRequests::new());
         self.answer_when_current(readers);
         for request in commands {
-            // `Reconciler::prepare` might hold the command again at once, and so without end.
-            if self.is_behind() { self.turn_away(&request) } else { self.handle(request, true) }
+            // In a full group, `Reconciler::prepare` might hold the command again without end.
+            let is_stuck = self.is_behind() && !self.must_hold();
+            if is_stuck { self.turn_away(&request) } else { self.handle(request, true) }
         }
         true
     }
