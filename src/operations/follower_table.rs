@@ -17,6 +17,9 @@ use std::task::Waker;
 /// A watch leaves its follower when this many bytes of the shard's changes wait for it. So a slow
 /// watcher neither delays the others nor takes more memory.
 const QUEUED_BYTES: usize = 256 << 10;
+/// While this many bytes wait for all watches, [`QUEUED_BYTES`] applies to all shards of a watch
+/// together, and also within an answer.
+const ALL_QUEUED_BYTES: usize = 256 << 20;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) struct WatchId(u64);
@@ -34,6 +37,8 @@ pub(super) struct FollowerTable {
     watches: BTreeMap<WatchId, Watcher>,
     /// Each has at least one watch.
     followers: BTreeMap<FollowerId, Follower>,
+    /// The sum over all watches.
+    queued_bytes: usize,
 }
 
 #[derive(Default)]
@@ -46,10 +51,13 @@ struct Follower {
     by_prefix: BTreeMap<Bytes, BTreeSet<WatchId>>,
 }
 
+#[derive(Default)]
 struct Watcher {
     prefix: Bytes,
     places: BTreeMap<ShardId, Place>,
     queue: VecDeque<(ShardId, Arc<KeyChange>)>,
+    /// The sum over `places`.
+    queued_bytes: usize,
     /// Follows the changes in `queue`. A watch that has failed has no followers.
     failure: Option<FeedError>,
     waker: Option<Waker>,
@@ -104,15 +112,13 @@ impl FollowerTable {
         let id = WatchId(self.last_serial);
         let place = |&(shard, received)| (shard, Place { received, ..Place::default() });
         let places = revisions.iter().map(place).collect();
-        let watcher =
-            Watcher { prefix, places, queue: VecDeque::new(), failure: None, waker: None };
-        self.watches.insert(id, watcher);
+        self.watches.insert(id, Watcher { prefix, places, ..Watcher::default() });
         id
     }
 
     pub(crate) fn remove(&mut self, watch: WatchId) {
         self.leave_all(watch);
-        self.watches.remove(&watch);
+        self.queued_bytes -= self.watches.remove(&watch).map_or(0, |it| it.queued_bytes);
     }
 
     /// Gives a watch a follower of this shard, unless it has one or is not ready for more changes.
@@ -190,6 +196,11 @@ impl FollowerTable {
         Some(ChangePoll { follower: id, prefix, after: follower.position, asked_at: now })
     }
 
+    /// Whether a follower has ever had all changes of its shard.
+    pub(crate) fn has_caught_up(&self, id: FollowerId) -> bool {
+        self.followers.get(&id).is_some_and(|it| it.contact.complete_at != Time::ZERO)
+    }
+
     /// Hands out an answer.
     pub(crate) fn deliver(
         &mut self,
@@ -222,22 +233,41 @@ impl FollowerTable {
         if is_current {
             follower.contact.complete_at = poll.asked_at;
         }
-        let limit = settings::PAGE_BYTES.limit(tuning, QUEUED_BYTES);
-        let mut full = BTreeSet::new();
-        for change in changes.into_iter().map(Arc::new) {
-            for watch in follower.watches_of(&change.key) {
-                let watcher = self.watches.get_mut(&watch).expect("the watch is open");
-                if watcher.enqueue(id.shard, &change) >= limit {
-                    full.insert(watch);
-                }
-            }
-        }
-        full.into_iter().for_each(|watch| self.leave(watch, id.shard));
+        self.distribute(id, changes, tuning);
         self.merge(id.shard, until, now, tuning);
         match is_current {
             false => PollOutcome::Behind,
             true if until > poll.after => PollOutcome::Changed,
             true => PollOutcome::Unchanged,
+        }
+    }
+
+    /// Queues the changes of an answer. A watch with too many leaves the follower.
+    fn distribute(&mut self, id: FollowerId, changes: Vec<KeyChange>, tuning: &Tuning) {
+        let [limit, all_limit] =
+            [QUEUED_BYTES, ALL_QUEUED_BYTES].map(|it| settings::PAGE_BYTES.limit(tuning, it));
+        let follower = &self.followers[&id];
+        let mut full = BTreeSet::new();
+        // The watches that do not get the rest of the answer, and their last revisions.
+        let mut cut_off = BTreeMap::new();
+        for change in changes.into_iter().map(Arc::new) {
+            for watch in follower.watches_of(&change.key) {
+                let watcher = self.watches.get_mut(&watch).expect("the watch is open");
+                if cut_off.contains_key(&watch) || !watcher.enqueue(id.shard, &change) {
+                    continue;
+                }
+                self.queued_bytes += size_of_change(&change);
+                if self.queued_bytes >= all_limit && watcher.queued_bytes >= limit {
+                    cut_off.insert(watch, change.revision);
+                } else if watcher.place(id.shard).queued_bytes >= limit {
+                    full.insert(watch);
+                }
+            }
+        }
+        full.into_iter().for_each(|watch| self.leave(watch, id.shard));
+        for (watch, last) in cut_off {
+            self.leave(watch, id.shard);
+            self.watcher(watch).place(id.shard).received = last;
         }
     }
 
@@ -291,9 +321,12 @@ impl FollowerTable {
             watcher.waker = Some(waker.clone());
             return watcher.failure.clone().map_or(Ok(None), Err);
         };
+        let size = size_of_change(&change);
         let place = watcher.place(shard);
-        place.queued_bytes -= size_of_change(&change);
+        place.queued_bytes -= size;
         place.reported = change.revision;
+        watcher.queued_bytes -= size;
+        self.queued_bytes -= size;
         Ok(Some((shard, change)))
     }
 
@@ -365,21 +398,21 @@ impl Watcher {
         self.places.get_mut(&shard).expect("the shard is watched")
     }
 
-    /// Queues a change, unless the watch has it already. Returns the queued bytes of the shard.
-    fn enqueue(&mut self, shard: ShardId, change: &Arc<KeyChange>) -> usize {
+    /// Queues a change, unless the watch has it already. Returns whether it is new.
+    fn enqueue(&mut self, shard: ShardId, change: &Arc<KeyChange>) -> bool {
         let place = self.place(shard);
         if change.revision <= place.received {
-            return place.queued_bytes;
+            return false;
         }
         if place.queued_bytes == 0 {
             place.reported = change.revision - 1;
         }
         place.received = change.revision;
         place.queued_bytes += size_of_change(change);
-        let queued_bytes = place.queued_bytes;
+        self.queued_bytes += size_of_change(change);
         self.queue.push_back((shard, change.clone()));
         self.wake();
-        queued_bytes
+        true
     }
 
     fn wake(&mut self) {

@@ -126,3 +126,22 @@ fn a_compaction_ends_only_the_watches_that_need_its_changes() {
     assert_eq!(position(&table, early), 1);
     assert_eq!(taken(&mut table, late), [4]);
 }
+
+#[test]
+fn watches_that_are_not_read_share_a_budget_and_lose_nothing() {
+    let mut table = FollowerTable::default();
+    let large = Bytes::from(vec![0; QUEUED_BYTES]);
+    let count = ALL_QUEUED_BYTES / QUEUED_BYTES;
+    let opened = Vec::from_iter((0..count).map(|_| open(&mut table, "k", 0)));
+    answer(&mut table, opened[0].1.unwrap(), &["k"; 4], &large);
+    assert!(table.queued_bytes < 3 * ALL_QUEUED_BYTES, "{}", table.queued_bytes);
+
+    let (last, _) = opened[count - 1];
+    assert_eq!(taken(&mut table, last), [1]);
+    assert_eq!(position(&table, last), 1);
+    opened[..count - 1].iter().for_each(|(watch, _)| table.remove(*watch));
+    assert_eq!(table.queued_bytes, 0);
+    let follower = table.join(last, SHARD, Time::ZERO, &Tuning::default());
+    answer(&mut table, follower.unwrap(), &["k"; 4], &large);
+    assert_eq!(taken(&mut table, last), [2, 3, 4]);
+}

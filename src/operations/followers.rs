@@ -10,7 +10,6 @@ use super::incarnation::Incarnation;
 use super::watch::{FeedError, WatchedCluster};
 use crate::rsm::{Failure, RetryPolicy, SharedServers};
 use crate::shardkv::Clerk;
-use crate::shardmaster::ShardId;
 use futures::channel::oneshot;
 use futures::future::BoxFuture;
 use labrpc::{Env, Time, lock};
@@ -18,7 +17,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-/// The followers of a client have at most this many clerks, and so requests in progress.
+/// The followers of a client have at most this many clerks, and so requests in progress. Those that
+/// are catching up have as many again, so that they do not delay the others.
 pub(super) const LANES: u32 = 64;
 /// The pause between two requests to a shard that changes.
 const MIN_PAUSE: Duration = Duration::from_millis(10);
@@ -35,7 +35,7 @@ pub struct ShardFollowers(Arc<SharedState>);
 struct SharedState {
     table: Mutex<FollowerTable>,
     /// Each lane arrives here when the last follower in its line has used it.
-    lanes: Mutex<BTreeMap<u32, oneshot::Receiver<Box<Lane>>>>,
+    lanes: Mutex<BTreeMap<(u32, bool), oneshot::Receiver<Box<Lane>>>>,
 }
 
 /// A clerk that the followers of some shards use in turn.
@@ -69,7 +69,7 @@ impl ChangeSource {
     async fn follow(self, follower: FollowerId) {
         let mut pause = MIN_PAUSE;
         loop {
-            let (mut lane, next_in_line) = self.wait_for_lane(follower.shard).await;
+            let (mut lane, next_in_line) = self.wait_for_lane(follower).await;
             let outcome = self.poll(follower, &mut lane).await;
             _ = next_in_line.send(lane);
             pause = match outcome {
@@ -82,11 +82,12 @@ impl ChangeSource {
         }
     }
 
-    /// Returns the lane of a shard when all followers that have asked earlier have used it, and the
+    /// Returns the lane of a follower when all followers that have asked earlier have used it, and the
     /// way to pass it on.
-    async fn wait_for_lane(&self, shard: ShardId) -> (Box<Lane>, oneshot::Sender<Box<Lane>>) {
+    async fn wait_for_lane(&self, id: FollowerId) -> (Box<Lane>, oneshot::Sender<Box<Lane>>) {
         let (sender, receiver) = oneshot::channel();
-        let previous = lock(&self.cluster.followers().0.lanes).insert(shard.0 % LANES, receiver);
+        let name = (id.shard.0 % LANES, self.table().has_caught_up(id));
+        let previous = lock(&self.cluster.followers().0.lanes).insert(name, receiver);
         if let Some(previous) = previous
             && let Ok(lane) = previous.await
         {
