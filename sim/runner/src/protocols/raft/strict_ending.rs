@@ -18,7 +18,7 @@ use crate::execution::{LastingFault, PlanRunner, Probe, Stop};
 use crate::monitor::Monitored;
 use labrpc::settings::{DISK_ROOM_LEFT, ROOM_MARGIN_BYTES, Setting};
 use labrpc::sim::{DiskVersion, NodeSet, SimCommand, SimDuration};
-use labrpc::{NodeId, Term};
+use labrpc::{NodeId, Term, Time};
 use sim_model::plan::{KvOp, PlannedOp, PlannedTtl, ReadMode};
 use sim_model::{ClusterProcedure, Procedure};
 use std::collections::BTreeMap;
@@ -284,7 +284,7 @@ impl PlanRunner {
         let when = "while other programs fill all disks";
         self.lab.note(None, &format!("PHASE endure: read {when}"));
         let leaders = Vec::from_iter(all.groups.iter().filter_map(|group| self.leader_of(*group)));
-        let running = self.up();
+        let (running, began) = (self.up(), self.lab.now());
         self.begin_lasting_fault(LastingFault::FullDisk, running);
         let used = running.iter().map(|it| (it, self.used_bytes(it, DiskVersion::Current)));
         let used = BTreeMap::from_iter(used);
@@ -296,6 +296,7 @@ impl PlanRunner {
                 self.leader_of(self.servers_in_group_of(leader)).filter(|(_, it)| *it != term)
                 && !used.get(&successor).is_some_and(|used| self.has_freed_space(successor, *used))
                 && !self.removed_server_may_depose(leader, term)
+                && !self.old_transfer_may_depose(leader, term, began)
             {
                 let detail =
                     format!("{when}, {leader} gives way to {successor}, which cannot write either");
@@ -323,6 +324,14 @@ impl PlanRunner {
         group.minus(self.members(group)).iter().any(|node| {
             self.with_ghost_state(node, |known| known.memory(node).is_some_and(|it| it.term > term))
         })
+    }
+
+    /// Whether this leader has begun a transfer in its term before that time, and none since. The
+    /// network may still deliver the TimeoutNow request, and the successor must then campaign.
+    fn old_transfer_may_depose(&self, leader: NodeId, term: Term, before: Time) -> bool {
+        let last =
+            self.lab.with_monitor_as(|it: &mut RaftMonitor| it.transfers.get(&leader).copied());
+        last.is_some_and(|(at, its_term)| at < before && its_term == term)
     }
 
     /// Whether a server has shrunk its files so much that it can write entries again.

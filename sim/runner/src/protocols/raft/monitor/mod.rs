@@ -23,7 +23,7 @@ use disks::{Disks, Expected};
 use disturbances::Disturbances;
 use labrpc::settings::SHARD_DELETIONS;
 use labrpc::sim::{DiskAct, EventTime, Observed, Packet, SendOutcome, SimCommand, View};
-use labrpc::{EntryPayload, Event, Index, Members, NodeId, Role, Term};
+use labrpc::{EntryPayload, Event, Index, Members, NodeId, Role, Term, Time};
 use read_ages::ReadAges;
 use shards::ShardTracker;
 use sim_model::system::SystemUnderTest;
@@ -33,6 +33,7 @@ use sim_oracle::{
     Fact, GroupIndex, Oracles, ServiceMarks, Violation, hash_of_command, hash_of_payload,
     recovery_violation, runner_violation,
 };
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Judges the run of a Raft, or of a service on top of one.
@@ -46,6 +47,8 @@ pub struct RaftMonitor {
     applied: AppliedEntries,
     pub shards: ShardTracker,
     disturbances: Disturbances,
+    /// When each server has last begun to transfer its leadership, and in which term.
+    pub transfers: BTreeMap<NodeId, (Time, Term)>,
     pub controller: ControllerHistory,
     marks: ServiceMarks,
     ages: Option<ReadAges>,
@@ -72,6 +75,7 @@ impl RaftMonitor {
                 system.kinds(MessageClass::ServiceRequest).to_vec(),
                 plan.settings.contains_key(SHARD_DELETIONS.name),
             ),
+            transfers: BTreeMap::new(),
             controller: ControllerHistory::default(),
             marks: ServiceMarks::default(),
             ages: ReadAges::of(plan, operators).filter(|_| ledger.options.decodes_messages),
@@ -156,6 +160,11 @@ impl RaftMonitor {
         if let Event::Appended { content: EntryPayload::Membership(members), .. } = event {
             self.membership_changed(node, members);
             self.confirmations.iter_mut().for_each(|it| it.members_changed(node, stamp.at));
+        }
+        if matches!(event, Event::Transfer { .. })
+            && let Some(memory) = self.oracles.ghost_state_of_server(node).memory(node)
+        {
+            self.transfers.insert(node, (stamp.at, memory.term));
         }
         self.marks.session_reported(event);
         if let Some(group) = self.oracles.group_of(node) {
