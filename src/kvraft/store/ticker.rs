@@ -101,8 +101,10 @@ struct Stopwatch {
     /// The value of the store's clock that corresponds to `since`.
     clock: u64,
     since: OwnTime,
-    /// When this leader last saw its own tick applied.
+    /// When this leader last saw its own tick applied. `None` if that tick was out of date by then.
     applied: Option<OwnTime>,
+    /// The microseconds from the proposal of that tick until it was applied.
+    commit_time: u64,
     /// Whether the tick to `clock` is neither applied nor lost yet.
     is_proposed: bool,
 }
@@ -138,14 +140,20 @@ impl<S: Ord + Copy> Stopwatches<S> {
         }
         let now = now();
         let due = stores.iter().map(|&(store, ClockStatus { clock, due, stamp })| {
-            let started = Stopwatch { clock, since: now, applied: None, is_proposed: false };
+            let started =
+                Stopwatch { clock, since: now, applied: None, commit_time: 0, is_proposed: false };
             let stopwatch = self.running.entry(store).or_insert(started);
             // The proposed tick was lost, or a tick of an earlier leader came first.
             if stopwatch.clock != clock {
                 *stopwatch = started;
             }
             if std::mem::take(&mut stopwatch.is_proposed) {
-                stopwatch.applied = Some(now);
+                // A tick from before a pause says nothing about the present. But if all commits
+                // are that slow, no better tick will come.
+                let (_, took) = now.since(stopwatch.since);
+                let usual = std::mem::replace(&mut stopwatch.commit_time, took);
+                let is_current = took <= (2 * usual).max(MAX_TICK.as_micros() as u64);
+                stopwatch.applied = is_current.then_some(now);
             }
             // A store with a stamp may have missed any amount of time before this stopwatch began.
             let may_lag = stamp.is_some() && stopwatch.applied.is_none();
@@ -240,6 +248,19 @@ mod tests {
         assert_eq!(advance(own(900), Some((0, 2_000_000))), 900_000, "a slow round trip");
         assert_eq!(advance(own(900), Some((0, 1_000))), 250_000, "a jump of both own clocks");
         assert_eq!(advance(own(900), None), 250_000);
+    }
+
+    #[test]
+    fn a_tick_that_is_applied_late_is_current_only_if_that_is_usual() {
+        let mut stopwatches = started();
+        let mut is_current = |proposed, applied| {
+            let clock = stopwatches.tick(own(proposed), |_| None)[0].1.to;
+            stopwatches.align(&[('a', ClockStatus { clock, ..STATUS })], LEADS, 0, || own(applied));
+            stopwatches.running[&'a'].applied.is_some()
+        };
+        assert!(is_current(50, 55));
+        assert!(!is_current(100, 3_100));
+        assert!(is_current(3_100, 6_100));
     }
 
     #[test]
