@@ -89,8 +89,13 @@ impl PlanRunner {
         servers.iter().next().is_some_and(of_group)
     }
 
-    /// A server that has repaired its disk takes no part in the ending, but it may lead.
+    /// A server that has repaired its disk takes no part in the ending, but it may lead. So could
+    /// one that has not noticed its damage, and the others must work without it.
     async fn expect_progress_without(&mut self, faulty: NodeSet, when: &str) -> Result<(), Stop> {
+        let healthy = self.healthy_members().into_iter().fold(NodeSet::NONE, NodeSet::or);
+        for node in self.up().minus(self.undamaged_servers()).minus(healthy).iter() {
+            self.lab.execute(SimCommand::Crash { node, power: false });
+        }
         for group in self.healthy_members() {
             self.expect_progress(group.minus(faulty), self.plan.final_phase.within.0, when).await?;
         }
