@@ -196,6 +196,40 @@ fn a_leader_does_not_fill_its_disk_for_a_follower_that_loses_ground() {
 }
 
 #[test]
+fn an_idle_leader_deletes_the_archive_of_a_follower_that_is_removed() {
+    run_observed(1, links(None), Tally::default(), |lab| async move {
+        let mut cluster = Cluster::<PacedStore>::of(&lab, 3);
+        cluster.service.engine.kind = EngineKind::Disk;
+        cluster.service.snapshot_after = Some(300_000);
+        cluster.start();
+        lab.sleep(Duration::from_millis(100)).await;
+        lab.execute(SimCommand::Crash { node: LATE, power: false });
+        let write = |count| {
+            let others = vec![NodeId(1), NodeId(2)];
+            cluster.client_of(others, RetryPolicy::default(), move |mut clerk| async move {
+                for nth in 0..count {
+                    put(&mut clerk, nth).await;
+                }
+            })
+        };
+        write(KEYS).await;
+        lab.sleep(Duration::from_secs(3)).await;
+        lab.execute(SimCommand::Net(links(Some(RATES[0]))));
+        lab.execute(SimCommand::Boot { node: LATE });
+        lab.sleep(Duration::from_secs(1)).await;
+        write(KEYS / 4).await;
+        lab.sleep(Duration::from_millis(500)).await;
+        let archive = || lab.with_observer(|tally: &mut Tally| tally.archive);
+        assert!(archive() > 0);
+
+        let leader = cluster.node(cluster.leader().unwrap());
+        leader.propose_membership_change(raft::MembershipChange::Remove(LATE)).await.unwrap();
+        lab.sleep(Duration::from_secs(1)).await;
+        assert_eq!(archive(), 0);
+    });
+}
+
+#[test]
 fn a_value_that_takes_seconds_on_the_links_causes_no_election() {
     run_observed(1, links(None), Tally::default(), |lab| async move {
         let cluster = Cluster::<PacedStore>::of(&lab, 3);

@@ -117,6 +117,15 @@ const KEPT: &[(&str, Proof)] = &[
         "backup-misses-silent-fallbacks",
         Proof::Bug("backup-misses-silent-fallbacks", "backup-complete"),
     ),
+    (
+        "join-overtakes-a-replacement",
+        Proof::Order("`cluster replace S7 (by S8)` succeeds", "group 2 adopts configuration 2"),
+    ),
+    ("locking-read-loses-its-session", Proof::Order("evicts client session", "returns: ok")),
+    (
+        "restore-evicts-its-own-sessions",
+        Proof::Order("C11: has lost client session", "C11: `cluster restore` succeeds"),
+    ),
 ];
 
 fn load_plan(name: &str) -> Plan {
