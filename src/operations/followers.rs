@@ -82,8 +82,8 @@ impl ChangeSource {
         }
     }
 
-    /// Returns the lane of a follower when all followers that have asked earlier have used it, and the
-    /// way to pass it on.
+    /// Returns the lane of a follower when all followers that have asked earlier have used it, and
+    /// the way to pass it on.
     async fn wait_for_lane(&self, id: FollowerId) -> (Box<Lane>, oneshot::Sender<Box<Lane>>) {
         let (sender, receiver) = oneshot::channel();
         let name = (id.shard.0 % LANES, self.table().has_caught_up(id));

@@ -1,7 +1,8 @@
 //! Decides when the windows of different shards share the lane of their group.
 //!
 //! One large batch costs much less than a batch for each shard. But a batch waits as a whole, for
-//! example while the shard of its first key moves. So windows share a lane only while all goes well.
+//! example while the shard of its first key moves. So windows share a lane only while all goes
+//! well.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
