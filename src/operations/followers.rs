@@ -35,8 +35,11 @@ pub struct ShardFollowers(Arc<SharedState>);
 struct SharedState {
     table: Mutex<FollowerTable>,
     /// Each lane arrives here when the last follower in its line has used it.
-    lanes: Mutex<BTreeMap<(u32, bool), oneshot::Receiver<Box<Lane>>>>,
+    lanes: Mutex<BTreeMap<LaneName, oneshot::Receiver<Box<Lane>>>>,
 }
+
+/// The number of a lane, and whether its followers have caught up.
+type LaneName = (u32, bool);
 
 /// A clerk that the followers of some shards use in turn.
 struct Lane {

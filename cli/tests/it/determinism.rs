@@ -124,7 +124,7 @@ const KEPT: &[(&str, Proof)] = &[
     ("locking-read-loses-its-session", Proof::Order("evicts client session", "returns: ok")),
     (
         "restore-evicts-its-own-sessions",
-        Proof::Order("C11: has lost client session", "C11: `cluster restore` succeeds"),
+        Proof::Order("has lost client session", "`cluster restore` succeeds"),
     ),
 ];
 

@@ -20,7 +20,11 @@ struct WaitingJob {
 
 impl Readers {
     /// Queues a job as soon as all reads that have begun until now are over.
-    pub fn queue_afterwards(current: &mut Arc<Readers>, queue: UnboundedSender<Job>, job: Job) {
+    pub(super) fn queue_afterwards(
+        current: &mut Arc<Readers>,
+        queue: UnboundedSender<Job>,
+        job: Job,
+    ) {
         let earlier = std::mem::take(current);
         *lock(&earlier.0) = Some(WaitingJob { queue, job, _later: current.clone() });
     }
