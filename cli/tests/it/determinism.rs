@@ -101,6 +101,10 @@ const KEPT: &[(&str, Proof)] = &[
     ("leader-with-a-hung-disk", Proof::Bug("hung-leader-stays", "service")),
     ("reads-keep-a-hung-leader-busy", Proof::Bug("hung-leader-stays", "progress")),
     ("follower-needs-a-snapshot-of-a-hung-leader", Proof::Bug("hung-leader-stays", "progress")),
+    (
+        "follower-needs-the-archive-of-a-hung-leader",
+        Proof::Order("serve while each sync", "               transfers leadership to"),
+    ),
     ("repeated-deletions-delay-a-shard", Proof::Order("INSTALLED", "deleted")),
     ("leader-with-a-slow-disk", Proof::Bug("clerk-never-waits-longer", "service")),
     ("stamps-fill-a-full-disk", Proof::Order("is nearly full", "collect")),

@@ -60,12 +60,14 @@ impl Raft {
         check.timed = check.timed.or((last > stored).then_some((last, self.now)));
     }
 
-    /// The commit index, unless a voter waits for a snapshot. That comes from this disk, so the
-    /// others may then be unable to commit anything, and the entries of any one of them count.
+    /// The commit index, unless a voter waits for a snapshot or for the archive. Both come from
+    /// this disk, so the others may then be unable to commit anything, and the entries of any one
+    /// of them count.
     fn stored_by_others(&self) -> Index {
         let active = self.other_voters().into_iter().filter(|it| self.is_active(*it));
         let all = Vec::from_iter(active.filter_map(|it| self.leader.progress.get(&it)));
-        let waits = all.iter().any(|it| it.pending_snapshot().is_some());
+        let waits = all.iter().any(|it| it.pending_snapshot().is_some())
+            || self.links.values().any(|link| link.loading.is_some());
         let matched = all.iter().filter(|_| waits).map(|it| it.match_index);
         matched.fold(self.volatile.commit_index, Index::max)
     }
