@@ -103,7 +103,7 @@ const KEPT: &[(&str, Proof)] = &[
     ("follower-needs-a-snapshot-of-a-hung-leader", Proof::Bug("hung-leader-stays", "progress")),
     (
         "follower-needs-the-archive-of-a-hung-leader",
-        Proof::Order("serve while each sync", "               transfers leadership to"),
+        Proof::Order("serve while each sync", "transfers leadership to"),
     ),
     ("repeated-deletions-delay-a-shard", Proof::Order("INSTALLED", "deleted")),
     ("leader-with-a-slow-disk", Proof::Bug("clerk-never-waits-longer", "service")),

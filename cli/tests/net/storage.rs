@@ -40,45 +40,47 @@ fn a_node_converts_its_files_and_repairs_its_engine_and_its_log_from_its_group()
     load(&sandbox);
     let scanned = run(&sandbox, "kv scan --dir data");
     assert_eq!(scanned.lines().count(), 300);
-    // A backup causes a checkpoint at the leader, and a restart passes the leadership on.
-    wait_until("g1-1 has a snapshot", || {
-        run(&sandbox, "cluster backup backup --dir data");
-        if run(&sandbox, "node scrub g1-1 --dir data").contains("snap-") {
-            return Some(());
-        }
-        run(&sandbox, "cluster restart g1-leader --dir data");
-        None
+    // A backup causes a checkpoint at the server that it reads from.
+    run(&sandbox, "cluster backup backup --dir data");
+    let mut nodes = ["g1-1", "g1-2", "g1-3"];
+    let scrub =
+        |sandbox: &Sandbox, node: &str| run(sandbox, &format!("node scrub {node} --dir data"));
+    let with_snapshot = wait_until("a node has a snapshot", || {
+        nodes.iter().position(|node| scrub(&sandbox, node).contains("snap-"))
     });
+    nodes.rotate_left(with_snapshot);
+    let [first, second, third] = nodes;
     sandbox.stop(up, "-INT");
 
     sandbox.start_cluster(&args("cluster up --memory 64MiB --dir data"), "on-disk");
     assert_eq!(run(&sandbox, "kv scan --dir data"), scanned);
-    assert!(run(&sandbox, "node scrub g1-1 --dir data").contains("state-"));
+    assert!(scrub(&sandbox, first).contains("state-"));
     let status: Value =
-        serde_json::from_str(&run(&sandbox, "cluster status g1-1 --json --dir data")).unwrap();
+        serde_json::from_str(&run(&sandbox, &format!("cluster status {first} --json --dir data")))
+            .unwrap();
     assert!(status.to_string().contains("\"misses\":"), "{status}");
 
     // Damages every block of records, but not the header.
-    let file = find_file(&sandbox, "g1-1", "state-");
+    let file = find_file(&sandbox, first, "state-");
     let mut content = fs::read(&file).unwrap();
     content.iter_mut().skip(2 << 12).step_by(1 << 12).for_each(|byte| *byte ^= 1);
     fs::write(&file, content).unwrap();
-    let (code, error) = sandbox.run_err(&args("node scrub g1-1 --dir data"));
+    let (code, error) = sandbox.run_err(&args(&format!("node scrub {first} --dir data")));
     assert!(code == 1 && error.contains("wrong checksum; restart the node"), "{error}");
-    run(&sandbox, "cluster restart g1-1 --dir data");
-    assert!(sandbox.read("data/g1-1/log").contains("has repaired its state"));
-    assert!(run(&sandbox, "node scrub g1-1 --dir data").starts_with("g1-1 is intact"));
-    wait_until_stored(&sandbox, "g1-1", &scanned);
+    run(&sandbox, &format!("cluster restart {first} --dir data"));
+    assert!(sandbox.read(&format!("data/{first}/log")).contains("has repaired its state"));
+    assert!(scrub(&sandbox, first).starts_with(&format!("{first} is intact")));
+    wait_until_stored(&sandbox, first, &scanned);
 
-    let file = find_file(&sandbox, "g1-2", "log-");
+    let file = find_file(&sandbox, second, "log-");
     OpenOptions::new().write(true).open(file).unwrap().write_all(b"damage").unwrap();
-    let (code, error) = sandbox.run_err(&args("node scrub g1-2 --dir data"));
+    let (code, error) = sandbox.run_err(&args(&format!("node scrub {second} --dir data")));
     assert!(code == 1 && error.contains("`log-") && error.contains("restart the node"), "{error}");
-    run(&sandbox, "cluster restart g1-2 --dir data");
-    assert!(sandbox.read("data/g1-2/log").contains("has LOST its log"));
-    wait_until_stored(&sandbox, "g1-2", &scanned);
+    run(&sandbox, &format!("cluster restart {second} --dir data"));
+    assert!(sandbox.read(&format!("data/{second}/log")).contains("has LOST its log"));
+    wait_until_stored(&sandbox, second, &scanned);
     // The two repaired servers are a majority.
-    run(&sandbox, "cluster stop g1-3 --dir data");
+    run(&sandbox, &format!("cluster stop {third} --dir data"));
     run(&sandbox, "kv put after repair --dir data");
 }
 
