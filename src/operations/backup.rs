@@ -195,7 +195,7 @@ impl ShardCollector<'_> {
             if let Some(source) = SourceGroup::ask(self.client, group, servers.clone()).await {
                 return Ok(source);
             }
-            // After an interrupted change of members, the configuration may lack the leader.
+            // After an interrupted membership change, the configuration may lack the leader.
             let voters = self.led_groups().await.remove(&group);
             let voters =
                 voters.filter(|it| !it.iter().all(|id| servers.contains(id))).ok_or(group)?;

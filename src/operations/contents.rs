@@ -170,7 +170,7 @@ async fn write_what_fits(env: &Env, clerk: &mut Clerk, mut ops: &[TxnOp]) -> Res
                 }
             }
             // Before the deadline, the cause is an evicted session. No late copy can use that, and
-            // a repeated write stores the same values.
+            // a retry stores the same values.
             Err(Failure::Unknown) if env.now().since(progress_at) < clerk.deadline() => {}
             Err(failure) => return Err(failure),
         }

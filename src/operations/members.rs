@@ -77,8 +77,8 @@ impl ClusterProcedures<'_> {
         Ok(())
     }
 
-    /// Corrects the servers of a group that has just joined. A change of members that has ended
-    /// while the join was on its way has found no servers to update.
+    /// Corrects the servers of a group that has just joined. A membership change that ended while
+    /// the join was in flight found no servers to update.
     pub(super) async fn record_missed_change(&self, group: GroupId) -> Result<(), ClusterError> {
         // A further change may overtake the correction.
         loop {

@@ -58,7 +58,7 @@ pub trait Reconciler<M: StateMachine>: Send {
     }
 
     /// Whether clients would notice that work is overdue. A leader holds their requests back until
-    /// the work is done, unless the disks have no room for it. A follower sends them to the leader.
+    /// the work is done, unless the disks are too full. A follower sends them to the leader.
     fn is_behind(&self, _machine: &M) -> bool {
         false
     }

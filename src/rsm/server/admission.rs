@@ -218,8 +218,8 @@ impl<M: StateMachine> Driver<M> {
         self.env.reply(request, labgob::encode(&report).expect("a report is small"));
     }
 
-    /// Whether this server leads, but cannot commit entries: its own disk has no room for them, or
-    /// some voter's disk has none, and the voters that report room are no majority.
+    /// Whether this server leads, but cannot commit entries: either its own disk is full, or a
+    /// voter's disk is full and the voters that report free space are not a majority.
     pub(super) fn leads_full_group(&self) -> bool {
         if !(self.admission.room.is_known() && self.node.state().1) {
             return false;
@@ -304,7 +304,7 @@ impl<M: StateMachine> Driver<M> {
         }
         self.checkpoint_if_idle();
         self.yield_if_exhausted();
-        // Overdue work may be in the log, and wait for followers that have no room.
+        // Overdue work may be in the log, and wait for followers that are out of disk space.
         if self.node.state().1 && self.is_behind() {
             self.ask_voters_for_room();
         }

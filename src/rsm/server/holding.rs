@@ -1,7 +1,7 @@
 //! Holds the requests of clients back while the state lacks background work that they could notice,
 //! such as the expiry of keys after a downtime. See [`Reconciler::is_behind`].
 //!
-//! Work for which the disks have no room could take any time, so requests do not wait for it.
+//! On full disks, that work could take any time, so requests do not wait for it.
 //!
 //! [`Reconciler::is_behind`]: crate::rsm::Reconciler::is_behind
 
@@ -75,7 +75,7 @@ impl<M: StateMachine> Driver<M> {
             std::mem::replace(&mut self.held, HeldRequests::new());
         self.answer_when_current(readers);
         for request in commands {
-            // In a full group, `Reconciler::prepare` might hold the command again without end.
+            // In a full group, `Reconciler::prepare` might hold the command again, forever.
             let is_stuck = self.is_behind() && !self.must_hold();
             if is_stuck { self.turn_away(&request) } else { self.handle(request, true) }
         }

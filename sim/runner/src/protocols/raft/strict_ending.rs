@@ -90,7 +90,7 @@ impl PlanRunner {
     }
 
     /// A server that has repaired its disk takes no part in the ending, but it may lead. So could
-    /// one that has not noticed its damage, and the others must work without it.
+    /// one that has not noticed its corruption, and the others must work without it.
     async fn expect_progress_without(&mut self, faulty: NodeSet, when: &str) -> Result<(), Stop> {
         let healthy = self.healthy_members().into_iter().fold(NodeSet::NONE, NodeSet::or);
         for node in self.up().minus(self.undamaged_servers()).minus(healthy).iter() {
