@@ -404,6 +404,7 @@ impl Raft {
     pub(super) fn reset_election_timer(&mut self) {
         let (min, max) = self.election_timeouts(); // Extension: slow_elections.
         self.volatile.election_deadline = self.now + self.rng.duration_between(min, max);
+        self.candidate.outranks_a_candidate = false; // Extension: membership.
     }
 
     /// Holds a message back until the current term is durable.

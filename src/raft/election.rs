@@ -16,10 +16,11 @@ impl Raft {
     /// Figure 2, followers, second rule, and candidates, fourth rule (§5.2): an election timeout
     /// passed without a leader.
     pub(super) fn on_election_timeout(&mut self) {
+        let may_campaign = self.may_campaign(); // Extension: membership.
         self.reset_election_timer();
         self.fail_read_requests(Duration::ZERO); // Extension: reads.
-        // Extension: membership, repair, slow_elections.
-        if !self.may_campaign() || self.waits_for_repair() || self.waits_for_own_disk() {
+        // Extension: repair, slow_elections.
+        if !may_campaign || self.waits_for_repair() || self.waits_for_own_disk() {
             // Stop redirecting clients to the old leader, which may be down.
             self.volatile.leader = None;
             return;
@@ -128,7 +129,9 @@ impl Raft {
             Message::RequestVoteReply(RequestVoteReply { term, granted: refusal.is_none() });
         if let Some(why) = refusal {
             self.output.emit(Event::VoteRefused { to: from, term: request.term, why });
-            self.wait_for_unknown_candidate(from, request); // Extension: membership.
+            // Extension: membership.
+            self.candidate.outranks_a_candidate |= why == VoteRefusal::LogBehind;
+            self.wait_for_unknown_candidate(from, request);
             return self.outbox.send_after(self.promise_term(), from, reply);
         }
         self.set_hard_state(HardState { term, vote: Some(from) });

@@ -85,6 +85,8 @@ pub struct CandidateState {
     pub campaign: Option<(Time, u32)>,
     /// By how much slow replies have lengthened the election timeout.
     pub timeout_factor: u32,
+    /// Whether this server has refused a candidate for its log since the election timer was reset.
+    pub outranks_a_candidate: bool,
 }
 
 /// Volatile state on leaders, reinitialized after election.
@@ -144,6 +146,7 @@ impl CandidateState {
             by_transfer: false,
             campaign: None,
             timeout_factor: 1,
+            outranks_a_candidate: false,
         }
     }
 }

@@ -47,6 +47,15 @@ crate::bug_macros::bugs! {
         rule: "thesis 4.2.2",
         directed: ("leader-needed-until-it-is-gone", "progress"),
     }
+    /// A learner never campaigns, even if its log is the only one that can win an election.
+    NeededLearnerKeepsStill = "needed-learner-keeps-still" {
+        suite: "raft",
+        layer: Membership,
+        difficulty: (Hard, because "two leaders must fail while they promote the learner, and a \
+            third must reach only the learner"),
+        rule: "thesis 4.2.2",
+        directed: ("learner-with-the-latest-log", "progress"),
+    }
     /// A server truncates its log and so removes a configuration entry. But the server keeps using
     /// the removed configuration (thesis 4.1).
     CutMembershipInForce = "cut-membership-in-force" {

@@ -251,13 +251,19 @@ impl Raft {
     /// A server that is being removed could have the only log that contains the removal. Then the
     /// others may be unable to win an election. Such a server does not count its own vote (thesis
     /// 4.2.2).
+    ///
+    /// The same can happen to a learner, if the others keep a promotion that a later leader has
+    /// replaced in the learner's log. They need its vote, which it must refuse. So a learner
+    /// campaigns too, but only after it has refused a candidate for its log.
     pub(crate) fn may_campaign(&self) -> bool {
         let me = self.config.me;
+        let is_needed = self.candidate.outranks_a_candidate && !bug!(self, NeededLearnerKeepsStill);
+        let may_in = |it: &Membership| it.voters.contains(&me) || (is_needed && it.contains(me));
         let memberships = &self.volatile.memberships;
         let (since, membership) = memberships.latest();
-        let is_leaving = *since > self.volatile.commit_index
-            && memberships.at(since.prev()).voters.contains(&me);
-        membership.voters.contains(&me) || (is_leaving && !bug!(self, LeavingServerKeepsStill))
+        let is_leaving =
+            *since > self.volatile.commit_index && may_in(memberships.at(since.prev()));
+        may_in(membership) || (is_leaving && !bug!(self, LeavingServerKeepsStill))
     }
 
     /// A candidate delays its next election for a rival that has a later log, and that it does not
@@ -315,9 +321,11 @@ impl Raft {
     }
 
     /// Whether the latest membership commits when the commit index rises from `before` to `index`.
+    /// A learner that leads treats its first commit in the same way, and so hands over to a voter.
     pub(crate) fn commits_membership(&self, before: Index, index: Index) -> bool {
         let changed = self.volatile.memberships.latest().0;
-        let commits = before < changed && changed <= index;
+        let is_voter = self.quorum().contains(self.config.me);
+        let commits = (before < changed || !is_voter) && changed <= index;
         bug!(self, ChangeCommittedInPassing => return changed == index);
         commits
     }

@@ -37,6 +37,8 @@ impl Raft {
         };
         if let Some(why) = refusal {
             self.output.emit(Event::VoteRefused { to: from, term: request.term, why });
+            // Extension: membership.
+            self.candidate.outranks_a_candidate |= why == VoteRefusal::LogBehind;
             // The refusal contains the term of this server, so that a sender in an older term
             // catches up.
             let reply = PreVoteReply { term: self.term(), granted: false };

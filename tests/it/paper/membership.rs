@@ -7,7 +7,8 @@ use super::server::{
 };
 use labrpc::NodeId;
 use shardlab::raft::MembershipChange::{self, AddLearner, Promote, Remove};
-use shardlab::raft::{Bug, ChangeError, Index, Input, Membership, ProposeError, Role};
+use shardlab::raft::message::Message;
+use shardlab::raft::{Bug, ChangeError, Index, Input, Membership, Payload, ProposeError, Role};
 
 const ADD_4: MembershipChange = AddLearner(NodeId(4));
 const ADD_5: MembershipChange = AddLearner(NodeId(5));
@@ -257,6 +258,31 @@ fn a_server_campaigns_until_its_removal_is_committed() {
             <[Role; 4]>::try_from(seen).expect("there are four roles")
         },
     );
+}
+
+/// A candidate that asks a learner takes it for a voter, and may be unable to win without it.
+#[test]
+fn a_learner_campaigns_only_after_it_has_refused_a_candidate_and_then_hands_over() {
+    use Role::{Follower, Leader};
+    let breach = (Bug::NeededLearnerKeepsStill, [Follower; 3]);
+    rule([Follower, Leader, Follower], &[breach], |bug| {
+        let mut server = one_of(3).log(&[1]).start(bug);
+        let mut change = append(1, (1, 1), &[1], 2);
+        if let Message::AppendEntries(request) = &mut change {
+            let (voters, learners) = (vec![NodeId(2), NodeId(3)], vec![NodeId(1)]);
+            request.entries[0].payload = Payload::Membership(Membership { voters, learners });
+        }
+        server.receive(2, change);
+        server.time_out();
+        let unasked = server.view().role;
+        server.receive(3, request_vote(2, (1, 1)));
+        server.time_out();
+        _ = [2, 3].map(|from| server.receive(from, vote_reply(3)));
+        let asked = server.view().role;
+        server.propose();
+        _ = [2, 3].map(|from| server.receive(from, accepted(3, 3)));
+        [unasked, asked, server.view().role]
+    });
 }
 
 /// A removed server never hears from a later leader, but clients still follow its hints.

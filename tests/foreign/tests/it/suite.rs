@@ -93,6 +93,7 @@ const UNSUPPORTED: &[&str] = &[
     "learner-in-place-of-a-voter",
     "leader-taken-out-alone",
     "leader-needed-until-it-is-gone",
+    "learner-with-the-latest-log",
     "change-that-is-cut-off",
     "snapshot-behind-a-change",
     "learner-that-is-down",

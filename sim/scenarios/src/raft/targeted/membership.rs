@@ -43,6 +43,12 @@ pub const SCENARIOS: &[Scenario] = &[
     )
     .requires(REQUIREMENTS),
     Scenario::targeted(
+        "learner-with-the-latest-log",
+        "Two voters need the vote of a learner that has a later log; the learner must win an election.",
+        needed_learner,
+    )
+    .requires(REQUIREMENTS),
+    Scenario::targeted(
         "change-that-is-cut-off",
         "A membership change is truncated from a log; the server must use the previous configuration again.",
         cut_change,
@@ -196,6 +202,28 @@ fn needed_leader(builder: &mut PlanBuilder) -> Plan {
     plan.then(Step::WaitLeader { of: Selector::All, within: SimDuration::secs(60) })
         .await_reconfigured()
         .agree(s(2));
+    plan
+}
+
+/// S1 and S2 each promote S4 as leaders, but reach no other voter. S3 then replaces the promotion
+/// in the log of S4, and crashes. S1 and S2 count four voters, so they need the vote of S4.
+fn needed_learner(builder: &mut PlanBuilder) -> Plan {
+    let mut plan = with_spares(builder, 3, 4);
+    let reconfigure_briefly = |plan: &mut Plan| {
+        plan.reconfigure(Selector::All).sleep(ADMIN_RETRIES).reconfigure(Selector::None);
+    };
+    plan.elect(1).agree(servers([1, 2, 3])).crash(s(4));
+    reconfigure_briefly(&mut plan);
+    plan.boot(s(4)).agree(Selector::All).split(s(1), servers([2, 3]));
+    reconfigure_briefly(&mut plan);
+    plan.reboot(Selector::All).elect(2).agree_among(1, servers([2, 3, 4])).split(s(2), s(3));
+    reconfigure_briefly(&mut plan);
+    plan.reboot(Selector::All).restore(s(1), s(3));
+    plan.lose("entries", MessageClass::Append, s(3), s(1)).elect(3);
+    plan.propose(s(3), 1, "on S4").await_stored("on S4", servers([3, 4]));
+    plan.crash(s(3)).remove_rule("entries").act(Action::Heal);
+    plan.then(Step::WaitLeader { of: Selector::All, within: SimDuration::secs(120) });
+    plan.agree_among(1, servers([1, 2, 4])).boot(s(3));
     plan
 }
 
