@@ -17,10 +17,11 @@ use crate::store::expiry::ExpiryBounds;
 use crate::store::reference_store::StoreLimits;
 use crate::store::reply_matches_log::{self, ReplyMatchesLog};
 use crate::store::stale_read::{self, StaleReads};
+use crate::store::storage_bounds::LARGE_COMMAND;
 use crate::store::watch::Watchers;
 use history::{Call, Key, escaped};
 use labrpc::sim::{EventTime, NodeSet, Packet, View};
-use labrpc::{Index, NodeId, ShardChange, Time};
+use labrpc::{EntryPayload, Event, Index, NodeId, ShardChange, Time};
 use sim_check::lin::Execution;
 use sim_model::checks::{CheckInfo, Needs, Violation};
 use sim_model::plan::{Client, KvOp, Plan};
@@ -179,6 +180,13 @@ impl Oracles {
         fact: &Fact<'_>,
     ) -> Option<Violation> {
         self.stamp = stamp;
+        if let Fact::Emitted { node, event: Event::Appended { index, content, .. } } = fact
+            && let EntryPayload::Command(command) = content
+            && command.len() >= LARGE_COMMAND
+            && let Some(replies) = &mut self.replies
+        {
+            replies.storage.large_command_appended(*node, *index, command.len() as u64);
+        }
         let oracle = &mut self.groups[group.0];
         let violation = oracle.learn(stamp, fact);
         self.has_new_marks |= !oracle.marks.new.is_empty();

@@ -9,5 +9,5 @@ mod reference_operations;
 pub(crate) mod reference_store;
 pub(crate) mod reply_matches_log;
 pub(crate) mod stale_read;
-mod storage_bounds;
+pub(crate) mod storage_bounds;
 pub(crate) mod watch;

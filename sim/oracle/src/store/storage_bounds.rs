@@ -23,6 +23,8 @@ const PER_SHARD: u64 = 100;
 const DISK_FACTOR: u64 = 6;
 /// Room for entries that arrive while a snapshot is written.
 const DISK_SLACK: u64 = 10_000;
+/// A command of this many bytes gets room of its own, whether or not it ever adds to the state.
+pub const LARGE_COMMAND: usize = 2_500;
 
 /// The shards of one group.
 #[derive(Debug, Default)]
@@ -52,6 +54,8 @@ pub struct StorageBounds {
     incoming: Vec<IncomingShard>,
     /// The snapshots that the disk of each server may hold, oldest first.
     snapshots: BTreeMap<NodeId, Vec<DurableSnapshot>>,
+    /// The indexes and sizes of the large commands that the log of each server may hold.
+    large_commands: BTreeMap<NodeId, BTreeSet<(Index, u64)>>,
 }
 
 #[derive(Debug)]
@@ -104,6 +108,11 @@ impl StorageBounds {
             ShardChange::Unreadable { .. } => {}
         }
         self.update(place, size);
+    }
+
+    /// Records that a server has appended a command of at least [`LARGE_COMMAND`] bytes.
+    pub fn large_command_appended(&mut self, node: NodeId, index: Index, bytes: u64) {
+        self.large_commands.entry(node).or_default().insert((index, bytes));
     }
 
     /// Records the size of a group's shards after the entry at `place`.
@@ -183,7 +192,12 @@ impl StorageBounds {
         // has received and deleted since then.
         let bytes =
             self.most_from(LogPosition { index: before.min(place.index), ..place }).max(bytes);
-        let allowed = DISK_FACTOR * (ENCODING_FACTOR * bytes + SLACK).max(threshold) + DISK_SLACK;
+        let large = self.large_commands.entry(node).or_default();
+        large.retain(|(index, _)| *index > before);
+        // While the log is rewritten, both files have these commands.
+        let large = 2 * large.iter().map(|(_, bytes)| bytes).sum::<u64>();
+        let allowed =
+            DISK_FACTOR * (ENCODING_FACTOR * bytes + SLACK).max(threshold) + DISK_SLACK + large;
         if disk > allowed {
             return Err(format!(
                 "after the snapshot of {} the disk holds {disk} bytes; the group has to keep \
@@ -240,6 +254,18 @@ mod tests {
     }
 
     const FULL: u64 = ENCODING_FACTOR * (SIZE + PER_SHARD);
+
+    #[test]
+    fn a_large_command_has_room_until_two_snapshots_cover_it() {
+        let mut shards = Shards::created();
+        let node = NodeId(2);
+        let check = |shards: &mut Shards, index| {
+            shards.0.check_snapshot((node, Index(index)), place(2, index), FULL, 1 << 20, 100)
+        };
+        assert!(check(&mut shards, 3).is_err());
+        shards.0.large_command_appended(node, Index(6), 1 << 20);
+        assert_eq!([5, 7, 9].map(|index| check(&mut shards, index).is_ok()), [true, true, false]);
+    }
 
     #[test]
     fn a_snapshot_may_take_the_size_of_the_served_shards() {
