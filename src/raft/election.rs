@@ -129,6 +129,7 @@ impl Raft {
             Message::RequestVoteReply(RequestVoteReply { term, granted: refusal.is_none() });
         if let Some(why) = refusal {
             self.output.emit(Event::VoteRefused { to: from, term: request.term, why });
+            bug!(self, TimerResetByRefusal => self.reset_election_timer());
             // Extension: membership.
             self.candidate.outranks_a_candidate |= why == VoteRefusal::LogBehind;
             self.wait_for_unknown_candidate(from, request);
@@ -136,7 +137,9 @@ impl Raft {
         }
         self.set_hard_state(HardState { term, vote: Some(from) });
         // Figure 2, followers: a granted vote resets the election timer, a denied one does not.
-        self.reset_election_timer();
+        if !bug!(self, TimerKeptAfterVote) {
+            self.reset_election_timer();
+        }
         let promise = self.promise_vote(from);
         bug!(self, VoteNotDurable => let promise = Promise::default());
         self.outbox.send_after(promise, from, reply);

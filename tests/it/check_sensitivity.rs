@@ -172,6 +172,11 @@ const SECONDARY_CHECKS: &[SecondaryCheck] = &[
         reason: "the bugs of procedures have no scenario; the swarms with operators detect them",
     },
     SecondaryCheck {
+        check: "election-timeout",
+        detects: None,
+        reason: "only swarms have this check; they detect the bugs of the election timer with it",
+    },
+    SecondaryCheck {
         check: "watch-timely",
         detects: None,
         reason: "the bugs of watches have no scenario; `operations-swarm` detects them",

@@ -104,6 +104,20 @@ crate::bug_macros::bugs! {
         rule: "Figure 2, followers; Students' Guide, livelocks",
         directed: ("deaf-deposed-leader", "progress"),
     }
+    /// A server resets its election timer even if it refuses a vote (Figure 2, followers).
+    TimerResetByRefusal = "timer-reset-by-refusal" {
+        suite: "raft",
+        layer: Election,
+        difficulty: (Medium, because "the bug only delays elections"),
+        rule: "Figure 2, followers; Students' Guide, livelocks",
+    }
+    /// A server that grants a vote does not reset its election timer (Figure 2, followers).
+    TimerKeptAfterVote = "timer-kept-after-vote" {
+        suite: "raft",
+        layer: Election,
+        difficulty: (Medium, because "the bug only causes more elections"),
+        rule: "Figure 2, followers",
+    }
 
     // Replication.
 

@@ -35,9 +35,9 @@ const REACHABLE: &[(&str, &str, &str)] = &[
 
 /// These need events, services or faults that no part has.
 const UNREACHABLE: &str = "replication-match membership-change members-in-use state-digest read-index \
-    message-immutable retry-storm transfer-ends check-quorum learner-caught-up reply-matches-log \
-    stale-read expiry watch protocol limits read-age complete-digest configurations \
-    shard-ownership shard-storage shard-available recovery-refused no-lost-write \
+    message-immutable retry-storm transfer-ends check-quorum election-timeout learner-caught-up \
+    reply-matches-log stale-read expiry watch protocol limits read-age complete-digest \
+    configurations shard-ownership shard-storage shard-available recovery-refused no-lost-write \
     no-false-domination no-false-conflict no-phantom unique-dots regular-register no-resurrection \
     placement replica-convergence room-kept acked-copy-retained backup-complete procedure-outcome \
     watch-timely change-keeps-majority leftovers healthy-disk service read-confirmed atomic-commit";

@@ -32,6 +32,7 @@ pub const CHECK_NAMES: &[&str] = &[
     "transfer-ends",
     "check-quorum",
     "disruptive-server",
+    "election-timeout",
     "learner-caught-up",
     "members-in-use",
     "reply-matches-log",
@@ -100,5 +101,6 @@ pub const NEED_DISKS: &[&str] = &[
     "transfer-ends",
     "check-quorum",
     "disruptive-server",
+    "election-timeout",
     "learner-caught-up",
 ];

@@ -10,6 +10,7 @@ mod committed_immutable;
 mod dialect_tests;
 mod disruptive_server;
 mod election_safety;
+mod election_timeout;
 mod index_order;
 mod leader_append_only;
 mod leader_completeness;
@@ -112,6 +113,7 @@ invariants! { plan, is_operation;
     transfer_ends: TransferEnds = TransferEnds::new(plan),
     check_quorum: CheckQuorum = CheckQuorum::new(plan),
     disruptive_server: DisruptiveServer = DisruptiveServer::new(plan),
+    election_timeout: ElectionTimeout = ElectionTimeout::new(plan),
     learner_caught_up: LearnerCaughtUp = LearnerCaughtUp::new(plan),
 }
 
