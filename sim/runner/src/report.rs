@@ -8,7 +8,7 @@ use sim_check::check_store;
 use sim_check::lin::{self, Verdict};
 use sim_model::system::Wording;
 use sim_oracle::Violation;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use timeline::text::TraceLevel;
 use timeline::{FailedCheck, Timeline};
 
@@ -59,6 +59,8 @@ pub struct RunReport {
     pub commits: u64,
     /// How many times the run reached each coverage mark, in the order of [`sim_oracle::MARKS`].
     pub marks: Vec<u32>,
+    /// How many faults of each kind have struck, by the names in [`sim_oracle::pairs::STRIKES`].
+    pub faults: BTreeMap<String, u64>,
     /// Expectations that the plan omits, and why.
     pub waived: Vec<String>,
     /// Disabled checks.
@@ -159,6 +161,7 @@ impl RunReport {
             virtual_nanos: self.virtual_nanos,
             commits: self.commits,
             marks: self.marks.clone(),
+            faults: self.faults.clone(),
             waived: self.waived.clone(),
             not_checked: self.not_checked.iter().map(ToString::to_string).collect(),
         }
@@ -200,6 +203,8 @@ pub struct RunSummary {
     pub virtual_nanos: u64,
     pub commits: u64,
     pub marks: Vec<u32>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub faults: BTreeMap<String, u64>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub waived: Vec<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -174,6 +174,7 @@ fn report(plan: &Plan, omitted: Vec<&'static str>, finished: Finished<Notes>) ->
         virtual_nanos: stamp.at.nanos(),
         commits: summary.commits,
         marks: ledger.coverage.add_to(summary.marks, is_complete),
+        faults: ledger.coverage.faults(),
         waived: [plan.waived.clone(), summary.waived].concat(),
         disabled_checks: plan.disabled_checks.clone(),
         not_checked: [summary.not_checked, ledger.not_checked(), omitted].concat(),

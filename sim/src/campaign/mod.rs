@@ -6,6 +6,7 @@
 //! Runs of real processes need no such guard, and execute in the process of the campaign.
 
 mod determinism;
+mod faults;
 mod interrupt;
 mod isolated;
 mod known;
@@ -24,6 +25,7 @@ use sim_triage::{brief_report, commands, diagnosis, finding, parallel, seeds, so
 pub(crate) use sim_triage::{guest, hang, layout};
 
 pub use commands::RunCommands;
+pub(crate) use faults::faults_text;
 pub use finding::{Divergence, Finding};
 pub use guest::{WORKER, guest_of_worker, select_guest};
 pub use hang::{StuckRun, run_or_stop, run_with_timeout};

@@ -2,6 +2,7 @@
 
 use super::Job;
 use super::diagnosis::Diagnosis;
+use super::faults::{add_faults, faults_text};
 use super::finding::Finding;
 use super::known::{AsideCounts, KnownFailures, SetAside, conclusion_with_known};
 use super::layout::{joined, wrapped};
@@ -36,6 +37,8 @@ pub struct CampaignSummary {
     pub virtual_seconds: f64,
     /// For each mark: in how many runs it was reached, and how many times in total.
     pub marks: Vec<(u64, u64)>,
+    /// How many faults of each kind have struck.
+    pub faults: BTreeMap<String, u64>,
     /// For each waived liveness check: in how many runs it was waived.
     pub waived: BTreeMap<String, u64>,
     /// For each check: in how many runs the system reported too little for this check.
@@ -110,6 +113,7 @@ impl CampaignSummary {
             messages: 0,
             virtual_seconds: 0.0,
             marks: vec![(0, 0); MARKS.len()],
+            faults: BTreeMap::new(),
             waived: BTreeMap::new(),
             not_checked: BTreeMap::new(),
             took: Duration::ZERO,
@@ -132,6 +136,7 @@ impl CampaignSummary {
             *runs += u64::from(*count > 0);
             *times += u64::from(*count);
         }
+        add_faults(&mut self.faults, &summary.faults);
         for waived in BTreeSet::from_iter(&summary.waived) {
             *self.waived.entry(waived.clone()).or_default() += 1;
         }
@@ -232,6 +237,7 @@ impl CampaignSummary {
             format_count(self.virtual_seconds.round() as u64, "simulated second"),
             format_count(self.messages, "message")
         );
+        text.push_str(&faults_text(&self.faults));
         if self.resumed > 0 {
             let _ = writeln!(text, "resumed: the file already had {} of them", self.resumed);
         }
@@ -241,7 +247,7 @@ impl CampaignSummary {
                 "runs were repeated in another process; digests match unless reported above"
             );
         }
-        text.push_str(&coverage_notes(self.skipped, &self.waived, &self.not_checked));
+        text.push_str(&coverage_notes(self.skipped, &self.not_checked));
         text.push_str(&self.evidence.untested_text());
         text.push_str(&idle_note(&self.marks, self.runs));
         text.push_str(&self.situations.text());
@@ -317,26 +323,11 @@ pub(crate) fn conclusion_or_doubt(
 }
 
 /// Notes on runs that did not test everything, as text.
-pub fn coverage_notes(
-    skipped: u64,
-    waived: &BTreeMap<String, u64>,
-    not_checked: &BTreeMap<String, u64>,
-) -> String {
+pub fn coverage_notes(skipped: u64, not_checked: &BTreeMap<String, u64>) -> String {
     let mut text = String::new();
     if skipped > 0 {
         let runs = format_count(skipped, "run");
         let _ = writeln!(text, "{runs} did not reach the situation under test");
-    }
-    let mut demands = BTreeMap::<&str, u64>::new();
-    for (waiver, runs) in waived {
-        *demands.entry(waiver.split(": ").next().unwrap_or_default()).or_default() += runs;
-    }
-    if !demands.is_empty() {
-        let each = demands
-            .iter()
-            .map(|(demand, times)| format!("{demand} ({})", format_count(*times, "time")));
-        let line = format!("checks skipped: {}; --marks says why", Vec::from_iter(each).join(", "));
-        text += &joined(wrapped("", 4, &line));
     }
     let mut by_runs = BTreeMap::<u64, Vec<&str>>::new();
     not_checked.iter().for_each(|(check, runs)| by_runs.entry(*runs).or_default().push(check));
@@ -410,11 +401,9 @@ mod tests {
     }
 
     #[test]
-    fn one_line_says_what_was_waived_how_often() {
-        let waived = [("reads: a", 2), ("reads: b", 1), ("silence: c", 7)];
+    fn each_waiver_has_a_line_with_its_reason() {
+        let waived = [("reads: a", 2), ("silence: c", 7)];
         let waived = BTreeMap::from(waived.map(|(why, runs)| (why.to_owned(), runs)));
-        let line = coverage_notes(0, &waived, &BTreeMap::new());
-        assert_eq!(line, "checks skipped: reads (3 times), silence (7 times); --marks says why\n");
         assert!(waivers_text(&waived).ends_with("check skipped in 7 runs: silence: c\n"));
     }
 }

@@ -4,7 +4,9 @@ use super::failures::StyleArgs;
 use super::source::{ChosenRun, SourceArgs, find, protect};
 use super::terminal::{page, plain_screen, screen};
 use super::{INCONCLUSIVE, OK, Usage, VIOLATION, print, printable, show, write};
+use crate::campaign::faults_text;
 use crate::campaign::{Finding, Job, ReportStyle, excerpt_of, format_count};
+use crate::oracle::MARKS;
 use crate::runner::{RunReport, commit_unit, missing_history};
 use crate::scenario::Suite;
 use clap::ValueEnum;
@@ -48,6 +50,9 @@ pub struct ReplayArgs {
     cause: Option<Option<u64>>,
     #[command(flatten)]
     style: StyleArgs,
+    /// List the rare situations that the run reached, and all planned ones that it did not.
+    #[arg(long)]
+    marks: bool,
     /// Do not use a pager for the trace, even in a terminal.
     #[arg(long)]
     no_pager: bool,
@@ -102,7 +107,8 @@ pub fn replay(suites: &[Suite], args: &ReplayArgs) -> Result<u8, Usage> {
         }
     };
     let verdict = |has_events: bool| {
-        verdict(&run, &report, has_events.then_some(&report), args.style.chosen())
+        summary(run.suite, &report, args.marks)
+            + &details(&run, &report, has_events.then_some(&report), args.style.chosen())
     };
     present(args, &run, || Cow::Owned(report.timeline()), verdict)?;
     if let Some(path) = &args.history {
@@ -177,8 +183,8 @@ fn selection(timeline: &Timeline, args: &ReplayArgs) -> Result<Vec<usize>, Usage
     Ok(events)
 }
 
-/// The summary of a run, and the report of its violation with the key events of `events`.
-fn verdict(
+/// The report of a run's violation with the key events of `events`, or else what it has printed.
+fn details(
     run: &ChosenRun<'_>,
     report: &RunReport,
     events: Option<&RunReport>,
@@ -190,7 +196,7 @@ fn verdict(
         let text = style.report(&run.commands, (&job, &found), events, plain_screen());
         format!("\n{text}\n")
     });
-    summary(run.suite, report) + &failure.or_else(|| output_text(run, events?)).unwrap_or_default()
+    failure.or_else(|| output_text(run, events?)).unwrap_or_default()
 }
 
 /// The last lines that the nodes have printed, if there are any.
@@ -227,7 +233,17 @@ fn escape_controls(json: &str) -> String {
     text
 }
 
-fn summary(suite: &Suite, report: &RunReport) -> String {
+/// The planned situations that did not occur. A swarm plans many faults that may never strike.
+fn unreached(report: &RunReport, all: bool) -> String {
+    match report.unreached.len() {
+        count @ 4.. if !all && !report.skipped => {
+            format!("  {count} planned faults or situations did not occur; --marks lists them\n")
+        }
+        _ => report.unreached.iter().map(|what| format!("  not reached: {what}\n")).collect(),
+    }
+}
+
+fn summary(suite: &Suite, report: &RunReport, with_marks: bool) -> String {
     let unit = commit_unit(&suite.system);
     let committed = match (report.commits, unit) {
         (_, None) => String::new(),
@@ -238,13 +254,15 @@ fn summary(suite: &Suite, report: &RunReport) -> String {
     let bug = report.bug.as_ref().map_or(String::new(), |bug| format!(", bug {bug}"));
     let skipped = if report.skipped { "; did not reach the situation under test" } else { "" };
     let verdict = if report.violation().is_some() { "VIOLATED" } else { "ok" };
-    let unreached = report.unreached.iter().map(|what| format!("  not reached: {what}\n"));
-    let waived =
-        describe_waivers(report).into_iter().map(|what| format!("  check skipped: {what}\n"));
-    let unmet: String = unreached.chain(waived).collect();
+    let mut notes =
+        String::from_iter(faults_text(&report.faults).lines().map(|it| format!("  {it}\n")));
+    notes += &unreached(report, with_marks);
+    notes.extend(describe_waivers(report).iter().map(|what| format!("  check skipped: {what}\n")));
+    let reached = MARKS.iter().zip(&report.marks).filter(|(_, times)| with_marks && **times > 0);
+    notes.extend(reached.map(|(mark, times)| format!("{times:>9}  {mark}\n")));
     format!(
         "{} {}, seed {}{bug}: {verdict}{skipped}\n  {}, {}, {:.3} simulated s, \
-         {committed}digest {:016x}\n{unmet}",
+         {committed}digest {:016x}\n{notes}",
         report.suite,
         report.scenario,
         report.seed,

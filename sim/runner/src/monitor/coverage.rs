@@ -7,6 +7,7 @@ use labrpc::{EntryPayload, Event, Kind, NodeId, Time};
 use sim_model::plan::{MessageClass, Plan};
 use sim_model::system::System;
 use sim_oracle::pairs::{ACTIVITIES, Activity, IDLE_RUN, STRIKES, Strike, mark_of_pair};
+use std::collections::BTreeMap;
 
 /// An activity counts for this many nanoseconds after each sign of it: about two round trips.
 const BRIEFLY: u64 = 10_000_000;
@@ -39,6 +40,8 @@ pub struct RunCoverage {
     interrupted: Vec<[bool; ACTIVITIES.len()]>,
     /// The count of each pair, and when it last grew. One fault may take several commands.
     counts: [[(u32, u64); STRIKES.len()]; ACTIVITIES.len()],
+    /// How often each kind of fault has struck, and when and where it last did.
+    faults: [(u64, Option<(u64, NodeId)>); STRIKES.len()],
     /// How many more operations must succeed.
     missing_work: usize,
     has_store: bool,
@@ -57,6 +60,7 @@ impl RunCoverage {
             ends: vec![[0; ACTIVITIES.len()]; plan.server_count() as usize + 1],
             interrupted: vec![Default::default(); plan.server_count() as usize + 1],
             counts: [[(0, 0); STRIKES.len()]; ACTIVITIES.len()],
+            faults: [(0, None); STRIKES.len()],
             missing_work: ENOUGH_WORK.min(planned / 10),
             has_store: system.as_kv().is_some(),
         }
@@ -73,8 +77,12 @@ impl RunCoverage {
                 self.begin(node, Activity::Restart, now + BRIEFLY);
             }
             Observed::Crashed { node, power, .. } => self.crashed(now, node, power),
-            Observed::Paused { node } => self.strike(now, node, Strike::Pause),
+            Observed::Paused { node } => {
+                self.count(now, node, Strike::Pause);
+                self.strike(now, node, Strike::Pause);
+            }
             Observed::Disk { node, act: DiskAct::Fail, .. } => {
+                self.count(now, node, Strike::DiskErrors);
                 self.strike(now, node, Strike::DiskErrors);
             }
             Observed::Executed { command } => self.executed(now, command),
@@ -100,6 +108,18 @@ impl RunCoverage {
         marks
     }
 
+    /// How many faults of each kind have struck.
+    pub fn faults(&self) -> BTreeMap<String, u64> {
+        let kinds = STRIKES.iter().zip(self.faults).filter(|(_, (count, _))| *count > 0);
+        kinds.map(|(kind, (count, _))| (kind.to_string(), count)).collect()
+    }
+
+    /// One fault of a server may take several commands.
+    fn count(&mut self, now: u64, node: NodeId, strike: Strike) {
+        let (count, last) = &mut self.faults[strike as usize];
+        *count += u64::from(last.replace((now, node)) != Some((now, node)));
+    }
+
     #[inline(always)]
     fn sent(&mut self, now: u64, packet: &Packet, sending: SendOutcome) {
         if self.sign_bits & bit(packet.kind) != 0
@@ -114,6 +134,7 @@ impl RunCoverage {
             SendOutcome::Lost(DropReason::Random | DropReason::Rule) => Strike::LostMessage,
             SendOutcome::Lost(_) => return,
         };
+        self.faults[strike as usize].0 += 1;
         self.strike(now, packet.from, strike);
         self.strike(now, packet.to, strike);
     }
@@ -160,7 +181,9 @@ impl RunCoverage {
     }
 
     fn crashed(&mut self, now: u64, node: NodeId, power: bool) {
-        self.strike(now, node, if power { Strike::PowerFailure } else { Strike::Crash });
+        let strike = if power { Strike::PowerFailure } else { Strike::Crash };
+        self.count(now, node, strike);
+        self.strike(now, node, strike);
         if let Some(ends) = self.ends.get_mut(node.slot()) {
             self.interrupted[node.slot()] = std::mem::take(ends).map(|end| now < end);
         }
@@ -175,6 +198,7 @@ impl RunCoverage {
             {
                 counts[Strike::DiskDamage as usize].0 += u32::from(was_active);
             }
+            self.count(now, node, Strike::DiskDamage);
         }
         let (nodes, strike): (NodeSet, _) = match command {
             SimCommand::Cut { from, to } => {
@@ -187,7 +211,16 @@ impl RunCoverage {
             }
             _ => return,
         };
-        nodes.iter().for_each(|node| self.strike(now, node, strike));
+        for node in nodes.iter() {
+            self.strike(now, node, strike);
+            match strike {
+                // The errors count when they occur.
+                Strike::DiskErrors => {}
+                // All links that are cut at once form one partition.
+                Strike::CutLink => self.count(now, NodeId(0), strike),
+                _ => self.count(now, node, strike),
+            }
+        }
     }
 
     #[inline]

@@ -196,6 +196,8 @@ pub struct Merged {
     pub virtual_seconds: f64,
     /// Runs that did not reach the situation under test.
     pub skipped: u64,
+    /// How many faults of each kind have struck.
+    pub faults: BTreeMap<String, u64>,
     /// For each waived liveness check: in how many runs it was waived.
     pub waived: BTreeMap<String, u64>,
     /// For each check: in how many runs the system reported too little for this check.
@@ -448,6 +450,7 @@ impl Merged {
         self.messages = change(self.messages, summary.messages);
         self.virtual_seconds += summary.virtual_nanos as f64 / if takes_back { -1e9 } else { 1e9 };
         self.skipped = change(self.skipped, summary.skipped.into());
+        super::faults::add_faults(&mut self.faults, &summary.faults);
         for ((runs, times), &count) in self.marks.iter_mut().zip(&summary.marks) {
             *runs = change(*runs, (count > 0).into());
             *times = change(*times, count.into());

@@ -272,7 +272,8 @@ fn remarks(merged: &Merged) -> String {
     let seconds = merged.virtual_seconds;
     let mut text =
         format!("{runs}: {seconds:.0} simulated seconds, {} messages\n", merged.messages);
-    text.push_str(&campaign::coverage_notes(merged.skipped, &merged.waived, &merged.not_checked));
+    text.push_str(&campaign::faults_text(&merged.faults));
+    text.push_str(&campaign::coverage_notes(merged.skipped, &merged.not_checked));
     text.push_str(&merged.evidence.untested_text());
     text.push_str(&campaign::idle_note(&merged.marks, merged.len()));
     for (format, runs) in merged.older_runs() {
