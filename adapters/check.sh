@@ -36,10 +36,8 @@ for tested in raft-rs@0.7.0 openraft@0.9.26 openraft-0.10@0.10.2; do
   fi
 done
 
-# The command in the README. Its failure is known only together with the right setting.
-hunt() { target/debug/raft-rs-lab hunt --seeds 214..215 --hang-after 900 --no-save --quiet "$@"; }
-hunt --known 'persist-before-send (with setting raft-rs.batch_append)'
-said=$(hunt --known 'persist-before-send (with setting raft-rs.priorities)' || true)
+# The command in the README.
+said=$(target/debug/raft-rs-lab replay raft-rs/plans/misplaced-batch.json --hang-after 900 || true)
 grep -m 1 'but its disk holds only' <<< "$said"
 # The cause is a malformed request, and no missing sync.
 grep -m 1 'MALFORMED' <<< "$said"

@@ -26,7 +26,7 @@ LISTS = {
     "scenarios": "Scenarios",
     "checks": "Checks",
     "bugs": "List of planted bugs",
-    "nemeses": "Nemeses",
+    "features": "Features of the swarms",
     "settings": "Settings",
     "marks": "Coverage marks",
 }

@@ -6,7 +6,7 @@ use crate::ring::lab::ShardlabRing;
 use crate::rsm::lab::SimAdapter;
 use crate::shardkv::lab::ShardlabShards;
 use crate::shardmaster::lab::ShardlabMaster;
-use sim_scenarios::{Suite, suites};
+use sim_scenarios::{Suite, suites, swarm};
 use std::sync::Arc;
 
 /// This repository's Raft and its scenarios.
@@ -17,7 +17,7 @@ pub fn raft() -> Suite {
 /// This repository's key/value service and its scenarios.
 pub fn kvraft() -> Suite {
     let mut suite = suites::kv(Arc::new(SimAdapter(ShardlabKv)));
-    suite.scenarios.extend(suites::KV_INTERNALS.into_iter().flatten());
+    suite.scenarios.extend(swarm::KV_INTERNALS);
     suite
 }
 
@@ -29,14 +29,14 @@ pub fn shardmaster() -> Suite {
 /// This repository's sharded store and its scenarios.
 pub fn shardkv() -> Suite {
     let mut suite = suites::shards(Arc::new(SimAdapter(ShardlabShards)));
-    suite.scenarios.extend(suites::SHARD_INTERNALS.into_iter().flatten());
+    suite.scenarios.extend(swarm::SHARD_INTERNALS);
     suite
 }
 
 /// This repository's ring and its scenarios.
 pub fn ring() -> Suite {
     let mut suite = suites::ring(Arc::new(ShardlabRing));
-    suite.scenarios.extend(suites::RING_INTERNALS.into_iter().flatten());
+    suite.scenarios.extend(swarm::RING_INTERNALS);
     suite
 }
 

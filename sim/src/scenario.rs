@@ -24,7 +24,9 @@ pub mod shard {
 
 /// Scenarios that also draw from the seed which faults occur at all: see [`sim_scenarios::swarm`].
 pub mod swarm {
-    pub use sim_scenarios::swarm::{nemesis_descriptions, single_nemesis};
+    pub use sim_scenarios::swarm::{
+        feature_descriptions, nemesis_descriptions, single_feature, unmet_pairs,
+    };
 }
 
 /// All checks of these suites: the general ones, and those that their systems add.

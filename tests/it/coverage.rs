@@ -67,7 +67,7 @@ fn the_swarms_reach_every_pair() {
     let mut missing = Vec::from_iter(mark_of_pair(0, 0)..MARKS.len());
     let (shards, ring, master) = (shardkv(), ring(), shardmaster());
     for seed in 0..100 {
-        let focus = |suite, name| (suite, swarm::single_nemesis(suite, name, seed).unwrap());
+        let focus = |suite, name| (suite, swarm::single_feature(suite, name, seed).unwrap());
         let plain = master.plan(master.scenario("master-swarm").unwrap(), seed, None);
         for (suite, plan) in [focus(&shards, "pairs"), focus(&ring, "pairs"), (&master, plain)] {
             let marks = marks(suite, &plan);

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 fn run(suite: &Suite, nemesis: &str, seed: u64, bug: Option<&str>) -> RunReport {
     let mut plan =
-        swarm::single_nemesis(suite, nemesis, seed).expect("the suite supports the nemesis");
+        swarm::single_feature(suite, nemesis, seed).expect("the suite supports the nemesis");
     plan.bug = bug.map(String::from);
     assert_eq!(plan.check(), Ok(()), "{nemesis} {seed}");
     run_plan(&suite.system, &plan, Record::Nothing)
@@ -37,6 +37,7 @@ const TARGETS: &[Target] = &[
     ("lease-race", shardlab::suites::kvraft, "lease-ignores-drift", 40),
     ("lease-race", shardlab::suites::kvraft, "restarted-voter-votes", 40),
     ("lease-race", shardlab::suites::kvraft, "lease-after-transfer", 40),
+    ("lost-after-ack", shardlab::suites::raft, "follower-offset-ignored", 10),
     ("sizes", shardlab::suites::ring, "merkle-child-skipped", 20),
     ("damage", shardlab::suites::kvraft, "repair-from-lagging-peer", 20),
     ("lost-data", shardlab::suites::raft, "vote-forgets-lost-entries", 20),

@@ -33,8 +33,8 @@ use std::sync::Arc;
 /// The swarms for a Raft, or for a key/value service if the system has one.
 pub fn suite(system: impl SystemUnderTest) -> Suite {
     let swarms = match system.as_kv() {
-        None => [swarm::RAFT_SWARMS, swarm::TRANSITION_SWARMS, swarm::MINORITY_SWARMS],
-        Some(_) => [swarm::KV_SWARMS, &[], &[]],
+        None => [swarm::RAFT_SWARMS, &[swarm::MINORITY_SWARM]],
+        Some(_) => [swarm::KV_SWARMS, &[]],
     };
     Suite::of(Arc::new(system), swarms.into_iter().flatten())
 }

@@ -1,4 +1,4 @@
-//! The swarms in which clients fill the disks of a store, and other programs take room too.
+//! The runs in which clients fill the disks of a store, and other programs take room too.
 //!
 //! Meanwhile servers crash and fall behind. Then all restart, and a steady client reads, deletes
 //! most keys and writes again. At last it deletes everything, and the files must shrink.
@@ -9,26 +9,49 @@ use crate::kv::load::Mix;
 use crate::kv::{get, put};
 use crate::shard::transactions::add_transactions_across_shards;
 use crate::shard::two_groups::{AssignSteps, G2, G3, READER, WRITER, key_of, two_groups};
+use crate::swarm::feature::{Aspect, Feature, Lab};
 use labrpc::sim::{DiskConditions, SimDuration};
 use labrpc::{Rng, settings};
-use sim_model::kit::Scenario;
 use sim_model::kit::bounds::BoundSteps;
-use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::builder::{PlanBuilder, size_between};
 use sim_model::kit::dsl::idle_client;
-use sim_model::kit::small_limits::size_between;
 use sim_model::plan::{Action, Condition, Engines, KvOp, OnTimeout, Plan, Selector, Step};
 use sim_model::{ClusterProcedure, Operator, OperatorCommand, Procedure};
 
-const ABOUT: &str =
-    "Clients and other programs fill the disks; no server stops, and deletes make room again.";
-
 /// For a key/value store that minds the room on its disks.
-pub(crate) const OF_KV: &[Scenario] = &[Scenario::swarm("kv-disk-swarm", ABOUT, kv_swarm)];
-/// For such a sharded store.
-pub(crate) const OF_SHARDS: &[Scenario] =
-    &[Scenario::swarm("shard-disk-swarm", ABOUT, shard_swarm)];
-/// For such a ring.
-pub(crate) const OF_RING: &[Scenario] = &[Scenario::swarm("ring-disk-swarm", ABOUT, ring::swarm)];
+pub(crate) const OF_STORE: Feature = Feature {
+    name: "full-disks",
+    about: "clients and other programs fill the disks, and deletes make room again",
+    labs: &[Lab::Store],
+    needs: |it| it.has_extended_ops,
+    weight: 3,
+    excludes: &[
+        Aspect::Cluster,
+        Aspect::Limits,
+        Aspect::RareDecisions,
+        Aspect::FreeSpace,
+        Aspect::Operators,
+    ],
+    install: |builder, plan, _| *plan = fill_store(builder),
+    ..Feature::FOCUS
+};
+pub(crate) const OF_SHARDS: Feature = Feature {
+    name: "full-group",
+    about: "the disks of a group fill, while shards move to it or away from it",
+    labs: &[Lab::Shards],
+    weight: 2,
+    install: |builder, plan, _| *plan = fill_group(builder),
+    ..OF_STORE
+};
+pub(crate) const OF_RING: Feature = Feature {
+    name: "full-ring",
+    about: "the disks of a ring fill, and deletes or a new server make room again",
+    labs: &[Lab::Ring],
+    needs: |it| it.supports(settings::RING_ENGINES.name),
+    weight: 4,
+    install: |builder, plan, _| *plan = ring::fill_ring(builder),
+    ..OF_STORE
+};
 
 /// In bytes. The margin and the largest value are in the same ratio as on a real node.
 const MARGIN: u64 = 16 << 10;
@@ -52,7 +75,7 @@ struct Filling {
     reads_before_deletes: bool,
 }
 
-fn kv_swarm(builder: &mut PlanBuilder) -> Plan {
+fn fill_store(builder: &mut PlanBuilder) -> Plan {
     let servers = *builder.rng.pick(&[1, 3, 3, 3]);
     let mut plan = builder.plan(servers);
     plan.clients = vec![idle_client(Selector::All); 3];
@@ -70,12 +93,14 @@ fn kv_swarm(builder: &mut PlanBuilder) -> Plan {
     plan
 }
 
-fn shard_swarm(builder: &mut PlanBuilder) -> Plan {
+fn fill_group(builder: &mut PlanBuilder) -> Plan {
     let mut plan = two_groups(builder, 3);
     let mut filling = Filling::new(builder, &mut plan, Selector::Group(G2));
     plan.knobs.change_log_bytes = *builder.rng.pick(&[0, MARGIN / 4]) as u32;
-    // A scan would list the large values of the other clients, again and again.
-    add_transactions_across_shards(builder, &mut plan, FILLING, Mix { scan: 0, ..Mix::ALL });
+    if builder.rng.chance(600_000) {
+        // A scan would list the large values of the other clients, again and again.
+        add_transactions_across_shards(builder, &mut plan, FILLING, Mix { scan: 0, ..Mix::ALL });
+    }
     filling.fill(&mut plan, &format!("{{{}}}", key_of(0)));
     let mut backup = OperatorCommand::new(
         SimDuration::millis(filling.rng.in_range(3_000..=12_000)),
@@ -112,8 +137,6 @@ fn shard_swarm(builder: &mut PlanBuilder) -> Plan {
 
 impl Filling {
     fn new(builder: &mut PlanBuilder, plan: &mut Plan, servers: Selector) -> Filling {
-        // A lost disk would stop its server for another reason.
-        builder.is_focused = true;
         let mut rng = builder.separate_rng("filling");
         let is_on_disk = rng.chance(500_000);
         if builder.ring.is_some() {

@@ -1,4 +1,4 @@
-//! The swarms that strain one mechanism of a replica for a whole run. The general swarms reach
+//! The focuses that strain one mechanism of a replica for a whole run. Random faults reach
 //! these situations too seldom, and the other replicas then hide the mistake.
 //!
 //! Each run ends with a quiet period, after which nothing may be left over.
@@ -6,25 +6,38 @@
 use crate::kv::{get, put};
 use crate::nemesis::NemesisSteps;
 use crate::ring::story::ring_plan;
+use crate::swarm::feature::{Aspect, Feature, Lab};
+use crate::swarm::small_limits::lower;
 use labrpc::sim::{CrashTiming, DiskConditions, DurationRange, Effect, SimDuration};
 use labrpc::{Rng, settings};
-use sim_model::kit::Scenario;
 use sim_model::kit::bounds::BoundSteps;
-use sim_model::kit::builder::PlanBuilder;
-use sim_model::kit::small_limits::{lower, size_between};
+use sim_model::kit::builder::{PlanBuilder, size_between};
 use sim_model::plan::{
     Action, Client, Engines, KvOp, Op, Plan, RuleAction, Selector, Step, TriggerEvent,
 };
 use sim_model::system::MessageClass::{self, AntiEntropy, Collection, ReadRepair, Replicate};
 use sim_model::system::ring::RingKnobs;
 
-const ABOUT: &str =
-    "Each seed strains one mechanism of a replica; it needs no repair, and nothing is left over.";
-
 /// For a key/value store with the state engines.
-pub(crate) const OF_KV: &[Scenario] = &[Scenario::swarm("kv-replica-swarm", ABOUT, kv_swarm)];
-/// For such a ring.
-pub(crate) const OF_RING: &[Scenario] = &[Scenario::swarm("ring-replica-swarm", ABOUT, ring_swarm)];
+pub(crate) const OF_STORE: Feature = Feature {
+    name: "strained-replica",
+    about: "one mechanism of a replica is strained; it needs no repair, and nothing is left over",
+    labs: &[Lab::Store],
+    needs: |it| it.has_extended_ops,
+    weight: 6,
+    excludes: &[Aspect::Cluster, Aspect::Limits, Aspect::FreeSpace],
+    install: |builder, plan, _| *plan = strain_store(builder),
+    ..Feature::FOCUS
+};
+pub(crate) const OF_RING: Feature = Feature {
+    name: "strained-node",
+    about: "one mechanism of a ring's node is strained; it needs no repair, and nothing is left over",
+    labs: &[Lab::Ring],
+    needs: |it| it.supports(settings::RING_ENGINES.name),
+    weight: 12,
+    install: |builder, plan, _| *plan = strain_ring(builder),
+    ..OF_STORE
+};
 
 /// What a story is about, and the function that adds it to a plan.
 type ReplicaStory = (&'static str, fn(&mut PlanBuilder, &mut Plan));
@@ -48,7 +61,7 @@ const MILLIS: u64 = 8_000;
 /// The records of a disk engine begin after its two headers.
 const HEADERS: u64 = 8 << 10;
 
-fn kv_swarm(builder: &mut PlanBuilder) -> Plan {
+fn strain_store(builder: &mut PlanBuilder) -> Plan {
     let mut plan = builder.plan(3);
     let rng = &mut builder.rng;
     let knobs = &mut plan.knobs;
@@ -59,7 +72,7 @@ fn kv_swarm(builder: &mut PlanBuilder) -> Plan {
     tell(builder, plan, KV_STORIES)
 }
 
-fn ring_swarm(builder: &mut PlanBuilder) -> Plan {
+fn strain_ring(builder: &mut PlanBuilder) -> Plan {
     let rewrite_bytes = *builder.rng.pick(&[500, 2_000]);
     let servers = *builder.rng.pick(&[3, 3, 4]);
     let mut plan = ring_plan(builder, servers, RingKnobs { rewrite_bytes, ..RingKnobs::default() });
@@ -71,7 +84,6 @@ fn ring_swarm(builder: &mut PlanBuilder) -> Plan {
 
 fn tell(builder: &mut PlanBuilder, mut plan: Plan, stories: &[ReplicaStory]) -> Plan {
     let (about, story) = stories[builder.seed as usize % stories.len()];
-    builder.is_focused = true;
     plan.sampled.push(about.into());
     if builder.rng.chance(500_000) {
         lower(builder, &mut plan);

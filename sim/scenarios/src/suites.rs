@@ -2,19 +2,10 @@
 
 pub use crate::ring::suite as ring;
 
-use crate::{digests, disks, kv, raft, replicas, shard, swarm};
+use crate::{digests, kv, raft, shard, swarm};
 use sim_model::kit::{Scenario, Suite};
 use sim_model::system::SystemUnderTest;
 use std::sync::Arc;
-
-/// The scenarios that depend on the files and settings of shardlab's own key/value service.
-pub const KV_INTERNALS: [&[Scenario]; 3] = [disks::OF_KV, replicas::OF_KV, swarm::mixed::OF_KV];
-/// The scenarios that depend on the files and procedures of shardlab's own sharded store.
-pub const SHARD_INTERNALS: [&[Scenario]; 3] =
-    [shard::operations::SCENARIOS, disks::OF_SHARDS, swarm::mixed::OF_SHARDS];
-/// The scenarios that depend on the files and procedures of shardlab's own ring.
-pub const RING_INTERNALS: [&[Scenario]; 3] =
-    [disks::OF_RING, replicas::OF_RING, crate::ring::operations::SCENARIOS];
 
 /// The suite of an implementation of Raft.
 pub fn raft(system: Arc<dyn SystemUnderTest>) -> Suite {
@@ -33,7 +24,7 @@ pub fn raft_scenarios() -> impl Iterator<Item = &'static Scenario> {
         raft::membership::SCENARIOS,
         raft::chaos::SCENARIOS,
         swarm::RAFT_SWARMS,
-        swarm::SHORT_SWARMS,
+        swarm::OF_EFFICIENT_RAFT,
         raft::targeted::ELECTIONS,
         raft::targeted::REPLICATION,
         raft::targeted::PERSISTENCE,

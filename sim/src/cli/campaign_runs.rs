@@ -12,6 +12,9 @@ const MOST: u64 = 1_000_000_000_000_000;
 pub struct CampaignRuns {
     /// The suite and the name of each scenario.
     chosen: Vec<(&'static str, &'static str)>,
+    /// The runs of one round, each with its position in `chosen`, and with the number of seeds that
+    /// its scenario has in a round and its own place among them.
+    round: Vec<(usize, u64, u64)>,
     first_seed: u64,
     /// The runs that follow the last common seed, each with its position in `chosen` and its seed.
     further: Vec<(usize, u64)>,
@@ -23,27 +26,45 @@ pub struct CampaignRuns {
 }
 
 impl CampaignRuns {
+    /// With a pace of *n*, a scenario runs *n* seeds for each of the `seeds`.
     pub fn of(
         chosen: Vec<(&'static str, &'static str)>,
+        paces: &[u64],
         seeds: Range<u64>,
         partition: Option<Partition>,
         bug: Option<String>,
         disabled_checks: Vec<String>,
     ) -> Result<CampaignRuns, Usage> {
+        let runs = |(position, &pace)| (0..pace).map(move |place| (position, pace, place));
+        let round = Vec::from_iter(paces.iter().enumerate().flat_map(runs));
         let all =
-            (seeds.end - seeds.start).checked_mul(chosen.len() as u64).filter(|all| *all <= MOST);
+            (seeds.end - seeds.start).checked_mul(round.len() as u64).filter(|all| *all <= MOST);
         let Some(all) = all else {
             return Err(Usage(format!("the campaign has more than {MOST} runs; use fewer seeds")));
         };
         let partition = partition.unwrap_or_default();
         let (first_seed, further) = (seeds.start, Vec::new());
-        Ok(CampaignRuns { chosen, first_seed, further, all, partition, bug, disabled_checks })
+        Ok(CampaignRuns {
+            chosen,
+            round,
+            first_seed,
+            further,
+            all,
+            partition,
+            bug,
+            disabled_checks,
+        })
     }
 
     /// Adds seeds for the chosen scenario at this position.
     pub fn add_seeds(&mut self, position: usize, seeds: Range<u64>) {
         self.all += seeds.end.saturating_sub(seeds.start);
         self.further.extend(seeds.map(|seed| (position, seed)));
+    }
+
+    /// The number of runs after which each scenario has had its next seed.
+    pub fn runs_in_round(&self) -> u64 {
+        self.round.len() as u64
     }
 
     /// The number of runs in this partition.
@@ -56,10 +77,13 @@ impl CampaignRuns {
     }
 
     fn job(&self, nth: u64) -> Job {
-        let count = self.chosen.len() as u64;
+        let count = self.runs_in_round();
         let (position, seed) = match nth.checked_sub(self.all - self.further.len() as u64) {
             Some(nth) => self.further[nth as usize],
-            None => ((nth % count) as usize, self.first_seed + nth / count),
+            None => {
+                let (position, pace, place) = self.round[(nth % count) as usize];
+                (position, self.first_seed + nth / count * pace + place)
+            }
         };
         let (suite, scenario) = self.chosen[position];
         Job {
@@ -78,15 +102,8 @@ mod tests {
 
     fn jobs(partition: Partition) -> CampaignRuns {
         let chosen = vec![("raft", "one"), ("raft", "two"), ("other", "three")];
-        CampaignRuns {
-            chosen,
-            first_seed: u64::MAX - 4,
-            further: Vec::new(),
-            all: 12,
-            partition,
-            bug: None,
-            disabled_checks: Vec::new(),
-        }
+        let seeds = u64::MAX - 4..u64::MAX;
+        CampaignRuns::of(chosen, &[1; 3], seeds, Some(partition), None, Vec::new()).ok().unwrap()
     }
 
     fn listed(jobs: &CampaignRuns) -> Vec<(u64, String)> {
@@ -107,6 +124,14 @@ mod tests {
             assert_eq!(union, all, "{of} partitions");
             assert_eq!(parts.iter().map(CampaignRuns::count).sum::<u64>(), 12, "{of} partitions");
         }
+    }
+
+    #[test]
+    fn each_scenario_goes_through_its_seeds_at_its_own_pace() {
+        let chosen = vec![("raft", "a"), ("other", "b")];
+        let runs = CampaignRuns::of(chosen, &[2, 1], 0..2, None, None, Vec::new()).ok().unwrap();
+        let listed = Vec::from_iter(runs.iter().map(|it| format!("{}{}", it.scenario, it.seed)));
+        assert_eq!(listed, ["a0", "a1", "b0", "a2", "a3", "b1"]);
     }
 
     #[test]

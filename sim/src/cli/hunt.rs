@@ -4,15 +4,15 @@ use super::Usage;
 use super::default_suites::LeftOut;
 use super::run::{CommonArgs, exit_code, names_suite, run_campaign};
 use crate::campaign::{Seeds, format_count};
-use crate::scenario::{Origin, Scenario, Suite};
+use crate::scenario::{Scenario, Suite};
 use std::time::Duration;
 
 #[derive(clap::Args)]
 pub struct HuntArgs {
     /// Run only these suites, or the parts of these labs [default: all].
     suites: Vec<String>,
-    /// Run each suite with these seeds: N means 0 to N-1, and A..B means A to B-1 [default: 1000,
-    /// or no limit with --for].
+    /// Run each suite with these seeds: N means 0 to N-1, and A..B means A to B-1 [default: at
+    /// least 1000, and more for the suites that find more bugs; no limit with --for].
     #[arg(long)]
     seeds: Option<Seeds>,
     /// Stop after this time, such as 8h or 10m. Runs that are already queued still complete.
@@ -22,12 +22,13 @@ pub struct HuntArgs {
     common: CommonArgs,
 }
 
-/// The number of seeds if the user gives neither `--seeds` nor `--for`.
+/// The number of rounds if the user gives neither `--seeds` nor `--for`.
 const SEEDS: u64 = 1_000;
 /// More seeds than any hunt has time for.
 const MANY: u64 = 1_000_000_000;
 
-pub fn hunt(suites: &[Suite], args: &HuntArgs) -> Result<u8, Usage> {
+pub fn hunt(suites: &[Suite], mut args: HuntArgs) -> Result<u8, Usage> {
+    args.common.is_paced = args.seeds.is_none();
     let mut chosen = choose(suites, &args.suites)?;
     let left_out = LeftOut::remove(suites, &args.suites, &mut chosen)?;
     let duration: Option<Duration> = args.duration.map(Into::into);
@@ -61,9 +62,7 @@ fn choose<'a>(
     }
     let is_asked =
         |suite: &&Suite| names.is_empty() || names.iter().any(|name| names_suite(name, suite));
-    let swarm = |suite: &'a Suite| {
-        suite.scenarios.iter().filter(|scenario| scenario.origin == Origin::Swarm)
-    };
+    let swarm = |suite: &'a Suite| suite.scenarios.iter().filter(|scenario| scenario.is_hunted());
     let chosen: Vec<_> = suites
         .iter()
         .filter(is_asked)

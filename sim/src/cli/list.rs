@@ -4,7 +4,7 @@ use super::{OK, Usage, show};
 use crate::campaign::format_count;
 use crate::oracle::{MARKS, Needs};
 use crate::plan::SETTINGS;
-use crate::scenario::swarm::nemesis_descriptions;
+use crate::scenario::swarm::{feature_descriptions, nemesis_descriptions};
 use crate::scenario::{Origin, Suite, checks_of};
 use clap::ValueEnum;
 use serde_json::{Value, json};
@@ -34,6 +34,8 @@ enum What {
     Settings,
     /// Nemeses: the fault patterns that swarms draw from.
     Nemeses,
+    /// Features: all that swarms combine, including the nemeses.
+    Features,
 }
 
 pub fn list(suites: &[Suite], args: &ListArgs) -> Result<u8, Usage> {
@@ -47,14 +49,19 @@ pub fn list(suites: &[Suite], args: &ListArgs) -> Result<u8, Usage> {
                 show(format_args!("{name:<34} {values}: {about}\n"));
             }
         }
-        What::Nemeses => {
-            for (name, about) in nemesis_descriptions() {
-                show(format_args!("{name:<34} {about}\n"));
-            }
-        }
+        What::Nemeses => nemesis_descriptions().for_each(show_feature),
+        What::Features => feature_descriptions().for_each(show_feature),
         What::Marks => MARKS.iter().for_each(|mark| show(format_args!("{mark}\n"))),
     }
     Ok(OK)
+}
+
+fn show_feature((name, about): (&str, &str)) {
+    show(format_args!("{name:<34} {about}\n"));
+}
+
+fn feature_to_json((name, about): (&str, &str)) -> Value {
+    json!({ "name": name, "about": about })
 }
 
 fn to_json(suites: &[Suite], what: What) -> Value {
@@ -84,9 +91,8 @@ fn to_json(suites: &[Suite], what: What) -> Value {
         What::Settings => rows.extend(settings(suites).into_iter().map(
             |(name, (values, about))| json!({ "name": name, "values": values, "about": about }),
         )),
-        What::Nemeses => rows.extend(
-            nemesis_descriptions().map(|(name, about)| json!({ "name": name, "about": about })),
-        ),
+        What::Nemeses => rows.extend(nemesis_descriptions().map(feature_to_json)),
+        What::Features => rows.extend(feature_descriptions().map(feature_to_json)),
         What::Marks => rows.extend(MARKS.iter().map(|mark| json!(mark))),
     }
     Value::Array(rows)

@@ -147,7 +147,7 @@ pub fn execute(suites: &[Suite], matches: &ArgMatches) -> Option<ExitCode> {
     let outcome = match cli.unwrap_or_else(|error| error.exit()).command {
         LabCommand::List(args) => list::list(suites, &args),
         LabCommand::Run(args) => run::run(suites, args, matches),
-        LabCommand::Hunt(args) => hunt::hunt(suites, &args),
+        LabCommand::Hunt(args) => hunt::hunt(suites, args),
         LabCommand::Replay(args) => replay::replay(suites, &args),
         LabCommand::View(args) => view::view(suites, &args),
         LabCommand::Explain(args) => explain::explain(suites, &args),

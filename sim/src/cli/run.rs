@@ -102,6 +102,9 @@ pub(super) struct CommonArgs {
     /// Whether scenarios get further seeds until each of their variants has run.
     #[arg(skip)]
     covers_variants: bool,
+    /// Whether each swarm goes through its seeds at its own pace.
+    #[arg(skip)]
+    pub(super) is_paced: bool,
 }
 
 impl RunArgs {
@@ -121,7 +124,8 @@ impl RunArgs {
     /// One line for the user, if the campaign is too large or a file cannot be written.
     pub fn record_each(&self, suite: &dyn UnrepeatableSuite, root: &Path) -> Result<u8, String> {
         let chosen = suite.scenarios().into_iter().map(|name| (suite.name(), name)).collect();
-        let jobs = self.common.runs(chosen, self.seeds.0.clone()).map_err(|Usage(why)| why)?;
+        let jobs =
+            self.common.runs(chosen, None, self.seeds.0.clone()).map_err(|Usage(why)| why)?;
         // Each further run takes real time, so the first failure is enough. Each run prints a line.
         let options =
             Options { quiet: true, ..options(&self.common, 1).map_err(|Usage(why)| why)? };
@@ -158,11 +162,13 @@ impl CommonArgs {
     fn runs(
         &self,
         chosen: Vec<(&'static str, &'static str)>,
+        paces: Option<Vec<u64>>,
         seeds: Range<u64>,
     ) -> Result<CampaignRuns, Usage> {
+        let paces = paces.unwrap_or(vec![1; chosen.len()]);
         let bug = self.bug.clone();
         let disabled_checks = self.disabled_checks.clone();
-        CampaignRuns::of(chosen, seeds, self.partition, bug, disabled_checks)
+        CampaignRuns::of(chosen, &paces, seeds, self.partition, bug, disabled_checks)
     }
 }
 
@@ -228,7 +234,10 @@ pub(super) fn run_campaign(
     }
     let modules = modules.join("+");
     let names = chosen.iter().map(|(suite, it)| (*suite, it.name)).collect();
-    let mut jobs = common.runs(names, seeds.clone())?;
+    // `report` expects the same seeds of each scenario in the partitions.
+    let is_paced = common.is_paced && common.partition.is_none();
+    let paces = is_paced.then(|| chosen.iter().map(|(_, it)| it.pace).collect());
+    let mut jobs = common.runs(names, paces, seeds.clone())?;
     for (at, (name, scenario)) in chosen.iter().enumerate().filter(|_| common.covers_variants) {
         let suite = suites.iter().find(|it| it.name == *name);
         let program = suite.and_then(|it| it.system.program());
@@ -254,13 +263,13 @@ pub(super) fn run_campaign(
     let rules = CampaignRules {
         // One race can end each run early, and hide all other mistakes.
         looks_past: counts_distinct.then_some(DATA_RACE),
-        repeated: common.repeat_seeds.saturating_mul(chosen.len() as u64),
+        repeated: common.repeat_seeds.saturating_mul(jobs.runs_in_round()),
         known: &known,
         suites,
         module: Some(&*modules).filter(|it| !it.is_empty()),
         resumes: common.resume,
         is_hunt: suites_of(suites, chosen).iter().all(|suite| {
-            let mut swarms = suite.scenarios.iter().filter(|it| it.origin == Origin::Swarm);
+            let mut swarms = suite.scenarios.iter().filter(|it| it.is_hunted());
             swarms.all(|swarm| chosen.iter().any(|(_, it)| it.name == swarm.name))
         }),
     };

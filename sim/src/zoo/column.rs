@@ -49,11 +49,10 @@ impl Method {
     /// The scenarios of a suite that run for this column, in an order that depends only on their
     /// names.
     pub fn scenarios(self, suite: &Suite) -> Vec<&'static str> {
-        let is_in = |group: Origin| match self {
-            Method::Course => group == Origin::Course,
-            Method::Hunt => group == Origin::Swarm,
-        };
-        let chosen = suite.scenarios.iter().filter(|scenario| is_in(scenario.origin));
+        let chosen = suite.scenarios.iter().filter(|scenario| match self {
+            Method::Course => scenario.origin == Origin::Course,
+            Method::Hunt => scenario.is_hunted(),
+        });
         let mut names: Vec<&'static str> = chosen.map(|scenario| scenario.name).collect();
         names.sort_by_key(|name| (xxh3_64(name.as_bytes()), *name));
         names

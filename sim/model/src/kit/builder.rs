@@ -42,21 +42,8 @@ pub struct PlanBuilder {
     pub ring_abilities: RingCapabilities,
     /// Whether the system is a key/value store on Raft, with or without shards.
     pub is_store: bool,
-    /// How a swarm chooses its focus.
-    pub focus: FocusChoice,
-    /// A focus has completed the plan, so the plan gets no other faults.
-    pub is_focused: bool,
     /// The number of combinations of all calls of [`PlanBuilder::variant`] so far.
     pub(super) variants: u64,
-}
-
-/// How a swarm chooses its focus.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum FocusChoice {
-    /// The seed decides.
-    BySeed,
-    /// The focus with this name. None at all, if the name is that of another nemesis.
-    Only(&'static str),
 }
 
 impl PlanBuilder {
@@ -83,8 +70,6 @@ impl PlanBuilder {
             ring: system.ring().cloned(),
             ring_abilities: system.ring().map(|_| options.ring_capabilities).unwrap_or_default(),
             is_store: system.as_kv().is_some(),
-            focus: FocusChoice::BySeed,
-            is_focused: false,
             variants: 1,
         }
     }
@@ -240,6 +225,12 @@ impl PlanBuilder {
         all.truncate(self.rng.in_range(1..=most) as usize);
         all
     }
+}
+
+/// Draws a size. Each power of two is about equally likely.
+pub fn size_between(rng: &mut Rng, least: u64, most: u64) -> u64 {
+    let from = least << rng.below(u64::from((most / least).ilog2()) + 1);
+    rng.in_range(from..=most.min(2 * from))
 }
 
 /// The course's unreliable network: short delays, and a loss of one in ten requests and replies.

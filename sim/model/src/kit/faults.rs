@@ -4,7 +4,6 @@ use crate::kit::builder::PlanBuilder;
 use crate::kit::table::rhythm::{Rhythm, micros};
 use crate::kit::table::{Episode, FaultDraw, FaultProfile, SystemShape, episodes};
 use crate::plan::{Action, Fault, Plan, Selector};
-use labrpc::Rng;
 use labrpc::sim::{DiskConditions, DurationRange, LatencyTail, NetConditions, SimDuration};
 
 /// Samples one fault of a family, and the action that ends the fault. `None` if no action has to
@@ -70,132 +69,12 @@ pub fn outages(builder: &mut PlanBuilder, rounds: u32, every: SimDuration) -> Ve
     faults
 }
 
-/// For 4 % of the seeds, one server returns with an old image of its disk or with an empty disk, or
-/// a second process runs on the old image. The runner skips such a fault if the other servers may
-/// still need the disk, or could take the second process for the restarted server. Nothing is added
-/// if the membership changes, or if the system does not refuse outdated peers.
-///
-/// Call this function last, because the faults depend on the other choices. They have their own
-/// random numbers, so all other choices of a seed stay the same.
-pub fn lose_disk(builder: &PlanBuilder, plan: &mut Plan) {
-    let mut rng = builder.separate_rng("lost disk");
-    // If the membership changes, the other servers may not be a majority.
-    if !rng.chance(40_000) || !builder.abilities.outdated_peers || plan.voters.is_some() {
-        return;
-    }
-    let (_, victim) = choose_victim(&mut rng, plan);
-    plan.sampled.push(format!("faults: an old or empty disk, or a second process of {victim}"));
-    let who = || victim.clone();
-    let change = match rng.below(3) {
-        0 => Action::RollBack { who: who(), to: "old".into(), safely: true },
-        1 => Action::Wipe { who: who(), safely: true },
-        _ => Action::Clone {
-            who: who(),
-            from: "old".into(),
-            near: Selector::All.any(2),
-            lasts: SimDuration::millis(rng.in_range(100..=3_000)),
-        },
-    };
-    let mut then = in_sequence(&mut plan.faults);
-    let image = Action::TakeImage { who: who(), name: "old".into() };
-    then(rng.in_range(1_000_000..=5_000_000), image);
-    // After this restart, the other servers know a later boot than that of the image.
-    then(rng.in_range(0..=1_000_000), Action::Crash { who: who(), power: true });
-    then(rng.in_range(10_000..=500_000), Action::Restart(who()));
-    for _ in 0..3 {
-        then(rng.in_range(500_000..=3_000_000), Action::Crash { who: who(), power: true });
-        then(rng.in_range(0..=300_000), change.clone());
-        then(rng.in_range(0..=100_000), Action::Restart(who()));
-    }
-}
-
-/// Chooses a server that may never come back, and returns it with its group. It is the last server
-/// of the group, because some clients contact only one of the first servers. It is not among the
-/// servers that have to make progress in the final phase.
-fn choose_victim(rng: &mut Rng, plan: &mut Plan) -> (u32, Selector) {
-    let group = rng.in_range(1..=u64::from(plan.groups)) as u32;
-    let victim = Selector::s(group * plan.servers);
-    if plan.final_phase.core.is_some() {
-        let others = |group| Selector::Group(group).and(victim.clone().not()).any(plan.majority());
-        plan.final_phase.core = (1..=plan.groups).map(others).reduce(Selector::or);
-    }
-    (group, victim)
-}
-
 /// Returns a function that adds a fault a number of microseconds after the one that it added last.
 pub fn in_sequence(faults: &mut Vec<Fault>) -> impl FnMut(u64, Action) {
     let mut at = 0;
     move |after, action| {
         at += after;
         faults.push(Fault { at: SimDuration::micros(at), action });
-    }
-}
-
-/// Whether a plan removes durable data. A second loss could take the copies that made the first one
-/// safe.
-fn already_removes_data(plan: &Plan) -> bool {
-    let loses =
-        |action: &Action| matches!(action, Action::TakeImage { .. } | Action::TruncateLog { .. });
-    plan.faults.iter().any(|fault| loses(&fault.action))
-}
-
-/// For 5 % of the seeds, the log of one server is damaged several times. The faults aim at entries
-/// that only a bare majority stores, and cut off the rest of that majority when the server returns.
-/// The runner skips the damage unless the group can spare the server. Nothing is added if the
-/// membership changes, or if the system has no engines and therefore cannot repair a log.
-pub fn damage_logs(builder: &PlanBuilder, plan: &mut Plan) {
-    let mut rng = builder.separate_rng("damaged logs");
-    if !rng.chance(50_000)
-        || !builder.abilities.engines
-        || plan.voters.is_some()
-        || already_removes_data(plan)
-    {
-        return;
-    }
-    let (group, victim) = choose_victim(&mut rng, plan);
-    plan.sampled.push(format!("faults: damage to the log of {victim}"));
-    let others = Selector::Group(group).and(victim.clone().not());
-    let minority = others.clone().and(Selector::Leader.not()).any(plan.servers - plan.majority());
-    let behind = || Selector::bound("behind");
-    let ahead = || others.clone().and(behind().not());
-    let mut then = in_sequence(&mut plan.faults);
-    for _ in 0..3 {
-        let choose = Action::Bind { name: "behind".into(), who: minority.clone() };
-        then(rng.in_range(1_000_000..=2_500_000), choose);
-        then(0, Action::DisconnectFromServers(behind()));
-        then(rng.in_range(0..=1_000_000), Action::Crash { who: victim.clone(), power: true });
-        // The first bytes of a log are sealed, so the damage never looks like a torn write.
-        let (who, file, offset) = (victim.clone(), "log-".into(), rng.below(40));
-        then(rng.in_range(0..=100_000), Action::Corrupt { who, file, offset, safely: true });
-        then(0, Action::Connect(behind()));
-        then(0, Action::DisconnectFromServers(ahead()));
-        then(rng.in_range(0..=100_000), Action::Restart(victim.clone()));
-        then(rng.in_range(0..=3_000_000), Action::Connect(ahead()));
-    }
-}
-
-/// For 10 % of the seeds, followers restart without the last entries that they have acknowledged.
-/// The runner skips such a fault unless a majority still has the entries. Nothing is added if the
-/// membership changes, or if the system does not repair logs.
-pub fn truncate_logs(builder: &PlanBuilder, plan: &mut Plan) {
-    let mut rng = builder.separate_rng("truncated logs");
-    if !rng.chance(100_000)
-        || !builder.abilities.log_repair
-        || plan.voters.is_some()
-        || already_removes_data(plan)
-    {
-        return;
-    }
-    plan.sampled.push("faults: followers lose the end of their logs".into());
-    let who = || Selector::bound("truncated");
-    let mut then = in_sequence(&mut plan.faults);
-    for _ in 0..6 {
-        let choose = Action::Bind { name: "truncated".into(), who: Selector::Followers.any(1) };
-        then(rng.in_range(2_500_000..=3_100_000), choose);
-        then(0, Action::Crash { who: who(), power: true });
-        let records = rng.in_range(1..=3) as u32;
-        then(rng.in_range(0..=100_000), Action::TruncateLog { who: who(), records, safely: true });
-        then(rng.in_range(0..=100_000), Action::Restart(who()));
     }
 }
 

@@ -8,7 +8,6 @@ pub mod dsl;
 pub mod faults;
 mod lock_delays;
 mod power_failures;
-pub mod small_limits;
 mod table;
 pub mod waivers;
 
@@ -162,6 +161,8 @@ pub struct Scenario {
     pub origin: Origin,
     /// One sentence: what happens to the cluster, and what must hold.
     pub about: &'static str,
+    /// How many seeds of this scenario `hunt` runs in each of its rounds, or 0 if it runs none.
+    pub pace: u64,
     requirements: &'static [Requirement],
     build: fn(&mut PlanBuilder) -> Plan,
 }
@@ -174,7 +175,8 @@ impl Scenario {
         about: &'static str,
         build: fn(&mut PlanBuilder) -> Plan,
     ) -> Scenario {
-        Scenario { name, origin, about, requirements: &[], build }
+        let pace = matches!(origin, Origin::Swarm) as u64;
+        Scenario { name, origin, about, pace, requirements: &[], build }
     }
 
     /// A scenario after a test of the course.
@@ -202,6 +204,25 @@ impl Scenario {
         build: fn(&mut PlanBuilder) -> Plan,
     ) -> Scenario {
         Scenario::of(Origin::Swarm, name, about, build)
+    }
+
+    /// Those runs of a swarm that have a certain feature. `hunt` runs the whole swarm instead.
+    pub const fn selection(
+        name: &'static str,
+        about: &'static str,
+        build: fn(&mut PlanBuilder) -> Plan,
+    ) -> Scenario {
+        Scenario::swarm(name, about, build).paced(0)
+    }
+
+    /// Replaces the [pace](Self::pace).
+    pub const fn paced(self, pace: u64) -> Scenario {
+        Scenario { pace, ..self }
+    }
+
+    /// Whether `hunt` runs this scenario.
+    pub fn is_hunted(&self) -> bool {
+        self.pace > 0
     }
 
     /// A scenario for one planted bug, or for a few. It needs the message kinds of requests.
@@ -272,22 +293,19 @@ impl Suite {
     /// # Panics
     /// If the scenario uses a setting with a dot that the system does not have.
     pub fn plan(&self, scenario: &Scenario, seed: u64, bug: Option<&str>) -> Plan {
-        self.plan_by(PlanBuilder::new(scenario.name, seed, &self.system), scenario, bug)
+        let mut builder = PlanBuilder::new(scenario.name, seed, &self.system);
+        let plan = scenario.draw(&mut builder);
+        self.complete(&builder, scenario, plan, bug)
     }
 
-    /// Like [`plan`](Self::plan), with a builder that the caller has prepared.
-    pub fn plan_by(
+    /// Adapts a plan that was drawn for a scenario to the system, as [`plan`](Self::plan) does.
+    pub fn complete(
         &self,
-        mut builder: PlanBuilder,
+        builder: &PlanBuilder,
         scenario: &Scenario,
+        mut plan: Plan,
         bug: Option<&str>,
     ) -> Plan {
-        let mut plan = scenario.draw(&mut builder);
-        if scenario.origin == Origin::Swarm && !builder.is_focused {
-            faults::lose_disk(&builder, &mut plan);
-            faults::truncate_logs(&builder, &mut plan);
-            faults::damage_logs(&builder, &mut plan);
-        }
         if scenario.origin == Origin::Swarm && builder.supports(STRICT_CHECKS.name) {
             plan.set(STRICT_CHECKS.name, 1);
         }
@@ -308,12 +326,12 @@ impl Suite {
         plan.bug = bug.map(String::from);
         self.system.adapt_plan(&mut plan);
         if options.file_system.is_some() {
-            power_failures::draw(&builder, &mut plan);
+            power_failures::draw(builder, &mut plan);
         }
         waivers::waive(&mut plan);
         plan.module = self.system.module().map(String::from);
         if let Some(program) = self.system.program() {
-            plan.lock_delays = lock_delays::draw(&builder, &plan, program);
+            plan.lock_delays = lock_delays::draw(builder, &plan, program);
         }
         if let Err(why) = plan.check_own_settings(own_settings) {
             panic!("the scenario `{}` is invalid: {why}", scenario.name);

@@ -1,4 +1,4 @@
-//! The disk swarm of a ring. A seed draws the size of the ring, the workload and the way out of
+//! The disks of a ring fill. A seed draws the size of the ring, the workload and the way out of
 //! full disks independently of each other.
 
 use super::{Filling, LARGEST_VALUE};
@@ -8,9 +8,8 @@ use crate::shard::two_groups::{READER, WRITER};
 use labrpc::sim::{DiskConditions, DurationRange, SimDuration};
 use labrpc::{NodeId, Rng, settings};
 use sim_model::kit::bounds::BoundSteps;
-use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::builder::{PlanBuilder, size_between};
 use sim_model::kit::dsl::idle_client;
-use sim_model::kit::small_limits::size_between;
 use sim_model::plan::{Action, KvOp, Plan, Selector};
 use sim_model::system::ring::{RingKnobs, RingQuorums};
 use sim_model::{Operator, OperatorCommand, Procedure, RingProcedure};
@@ -19,7 +18,7 @@ use std::ops::RangeInclusive;
 /// The clients that write at the same time.
 pub(super) const BURST_CLIENTS: RangeInclusive<u32> = 4..=9;
 
-pub(super) fn swarm(builder: &mut PlanBuilder) -> Plan {
+pub(super) fn fill_ring(builder: &mut PlanBuilder) -> Plan {
     let rewrite_bytes = *builder.rng.pick(&[1_000, 8_000, 64 << 10]);
     let mut rng = builder.separate_rng("way out of full disks");
     let spares = u32::from(rng.chance(350_000));

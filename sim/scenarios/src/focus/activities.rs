@@ -28,7 +28,6 @@ pub(super) fn busy_client(
     (server, stale): (Selector, bool),
     duration: SimDuration,
 ) {
-    const OPS: u64 = 200;
     let reads_anywhere = builder.is_store && builder.abilities.follower_reads;
     let copy = |op: &KvOp| match op {
         KvOp::Get { .. } | KvOp::Put { .. } | KvOp::Delete { .. }
@@ -46,9 +45,9 @@ pub(super) fn busy_client(
         return;
     }
     builder.rng.shuffle(&mut copies);
-    let longest = 2 * duration.0.as_micros() as u64 / OPS;
-    let timed = |op| Op::Kv { after: SimDuration::micros(builder.rng.below(longest)), op };
-    let ops = copies.into_iter().cycle().take(OPS as usize).map(timed).collect();
+    let timed = |op| Op::Kv { after: SimDuration::micros(builder.rng.below(200_000)), op };
+    let ops =
+        copies.into_iter().cycle().take(10 * duration.0.as_secs() as usize).map(timed).collect();
     let talks_to = if plan.groups == 1 { server } else { Selector::All };
     plan.clients.push(Client { talks_to, from: SimDuration::ZERO, ops });
     if reads_anywhere {

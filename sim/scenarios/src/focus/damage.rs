@@ -6,9 +6,10 @@
 //!
 //! Targets damage that spreads, and repairs that use a wrong source, forget a promise or never end.
 
-use super::Focus;
 use super::lost_data::{ahead, behind, divide_group, victim};
+use super::rounds;
 use crate::nemesis::{NemesisSteps, crash, frequent_snapshots, it};
+use crate::swarm::feature::Feature;
 use labrpc::Rng;
 use labrpc::settings;
 use labrpc::sim::{DurationRange, SimDuration};
@@ -17,20 +18,18 @@ use sim_model::kit::builder::PlanBuilder;
 use sim_model::kit::dsl::idle_client;
 use sim_model::plan::{Action, Engines, KvOp, Plan, Selector, Step, TriggerEvent};
 
-pub(super) const FOCUS: Focus = Focus {
+pub(super) const FOCUS: Feature = Feature {
     name: "damage",
     about: "files of any server are damaged, also during transfers and repairs, while peers lag",
-    weight: |it| match it.supports(settings::FAILED_SYNC_KEEPS_CACHE.name)
-        && (it.abilities.log_repair || it.ring.is_some())
-    {
-        // A store has the most kinds of files.
-        true => 2 + u64::from(it.is_store),
-        false => 0,
+    needs: |it| {
+        it.supports(settings::FAILED_SYNC_KEEPS_CACHE.name)
+            && (it.abilities.log_repair || it.ring.is_some())
     },
+    weight: 3,
     install,
+    ..Feature::FOCUS
 };
 
-const ROUNDS: u64 = 5;
 /// The time for a repair. A download waits 15 s for a source that has failed.
 const REPAIR: SimDuration = SimDuration::secs(30);
 /// The size of a page of an engine, in bytes. The first two pages hold the copies of its header.
@@ -41,7 +40,7 @@ const SHORTEST_HEADER: u64 = 16;
 const COLD_KEYS: u64 = 16;
 const COLD_VALUE: usize = 2_200;
 
-fn install(builder: &mut PlanBuilder, plan: &mut Plan, _: SimDuration) {
+fn install(builder: &mut PlanBuilder, plan: &mut Plan, length: SimDuration) {
     let mut rng = builder.separate_rng("kinds of damage");
     let has_files = builder.abilities.engines || builder.ring.is_some();
     for setting in [settings::DAMAGE_IS_UNREADABLE, settings::DAMAGE_WHILE_SERVING] {
@@ -56,12 +55,12 @@ fn install(builder: &mut PlanBuilder, plan: &mut Plan, _: SimDuration) {
         return;
     }
     if builder.abilities.engines {
-        return damage_service(builder, plan);
+        return damage_service(builder, plan, rounds(length));
     }
     if builder.abilities.snapshots {
         frequent_snapshots(builder, plan);
     }
-    (0..ROUNDS).for_each(|_| damage_for_a_while(&mut builder.rng, plan));
+    (0..rounds(length)).for_each(|_| damage_for_a_while(&mut builder.rng, plan));
 }
 
 fn flip(file: &str, offset: u64, safely: bool) -> Action {
@@ -125,7 +124,7 @@ fn damage_one_header(rng: &mut Rng, plan: &mut Plan) {
     plan.act(flip("state-", offset, false)).restart(victim()).sleep_millis(1_000);
 }
 
-fn damage_service(builder: &mut PlanBuilder, plan: &mut Plan) {
+fn damage_service(builder: &mut PlanBuilder, plan: &mut Plan, rounds: u64) {
     use Engines::{Alternating, Disk, Memory};
     let mut own_rng = builder.separate_rng("one header");
     let is_ours = builder.supports(settings::DAMAGE_IS_UNREADABLE.name);
@@ -144,7 +143,7 @@ fn damage_service(builder: &mut PlanBuilder, plan: &mut Plan) {
         plan.clients.push(idle_client(Selector::All));
         (0..COLD_KEYS).for_each(|nth| set_cold_key(plan, nth, true));
     }
-    for _ in 0..ROUNDS {
+    for _ in 0..rounds {
         let group = let_servers_lag(rng, plan);
         if builder.is_store && rng.chance(200_000) {
             interrupt_transfers(rng, plan);

@@ -2,8 +2,8 @@
 //!
 //! Targets a store that serves such keys again, and one that lets a wrong clock expire them early.
 
-use super::Focus;
 use super::activities::data_move;
+use crate::swarm::feature::{Feature, Lab};
 use labrpc::settings;
 use labrpc::sim::SimDuration;
 use sim_model::kit::bounds::BoundSteps;
@@ -13,11 +13,14 @@ use sim_model::plan::{
     Action, Client, Knobs, KvOp, Op, Plan, PlannedOp, PlannedTtl, Selector, Step,
 };
 
-pub(super) const FOCUS: Focus = Focus {
+pub(super) const FOCUS: Feature = Feature {
     name: "downtime",
     about: "all servers are down for seconds while keys expire; one wall clock may be wrong",
-    weight: |it| u64::from(it.abilities.groups && it.supports(settings::PUNCTUAL_EXPIRY.name)),
+    labs: &[Lab::Shards],
+    needs: |it| it.supports(settings::PUNCTUAL_EXPIRY.name),
+    weight: 3,
     install,
+    ..Feature::FOCUS
 };
 
 const KEYS: u64 = 6;

@@ -3,20 +3,22 @@
 //!
 //! Targets a recovery that trusts what it reads, or that does not survive a failure of its own.
 
-use super::Focus;
 use crate::nemesis::{NemesisSteps, crash, frequent_snapshots, it};
+use crate::swarm::feature::Feature;
 use labrpc::settings;
 use labrpc::sim::{DiskConditions, DurationRange, SimDuration};
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::kit::faults;
 use sim_model::plan::{Action, Engines, Plan, Selector, TriggerEvent};
 
-pub(super) const FOCUS: Focus = Focus {
+pub(super) const FOCUS: Feature = Feature {
     name: "failed-syncs",
     about: "syncs fail but their data stays readable; servers restart, and later lose power",
     // A system that does not expect its disk to lose data may rely on a sync at its start.
-    weight: |it| 2 * u64::from(it.supports(settings::FAILED_SYNC_KEEPS_CACHE.name)),
+    needs: |it| it.supports(settings::FAILED_SYNC_KEEPS_CACHE.name),
+    excludes: &[],
     install,
+    ..Feature::FOCUS
 };
 
 fn install(builder: &mut PlanBuilder, plan: &mut Plan, duration: SimDuration) {

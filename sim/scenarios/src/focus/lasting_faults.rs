@@ -2,8 +2,9 @@
 //!
 //! Targets mistakes that cost only progress. Faults that end by themselves hide them.
 
-use super::Focus;
 use super::activities::{allow_replacements, rule_for_all};
+use super::rounds;
+use crate::swarm::feature::{Feature, Lab};
 use labrpc::sim::SimDuration;
 use sim_model::kit::bounds::BoundSteps;
 use sim_model::kit::builder::PlanBuilder;
@@ -11,25 +12,22 @@ use sim_model::kit::dsl::ScriptSteps;
 use sim_model::plan::{Action, Plan, RuleAction, Selector};
 use sim_model::system::Difference;
 
-pub(super) const FOCUS: Focus = Focus {
+pub(super) const FOCUS: Feature = Feature {
     name: "lasting-faults",
     about: "a minority stays faulty, also while the members change, until the others commit a command",
-    weight: |builder| match builder.abilities {
-        abilities if builder.ring.is_some() || abilities.groups => 0,
-        abilities if abilities.own_state => 1,
-        _ => 3,
-    },
-    install: |builder, plan, _| {
+    labs: &[Lab::Raft, Lab::Store, Lab::Controller],
+    install: |builder, plan, length| {
         plan.servers = plan.servers.max(5);
         if builder.rng.chance(600_000) && allow_replacements(builder, plan) {
-            (0..4).for_each(|_| change_members(builder, plan));
+            (0..rounds(length)).for_each(|_| change_members(builder, plan));
         } else {
             // With only one of both, Raft promises no progress if a server cannot hear the others.
             let has_both = plan.knobs.pre_vote && plan.knobs.check_quorum;
             (plan.knobs.pre_vote, plan.knobs.check_quorum) = (has_both, has_both);
-            (0..5).for_each(|_| lose_minority(builder, plan));
+            (0..rounds(length)).for_each(|_| lose_minority(builder, plan));
         }
     },
+    ..Feature::FOCUS
 };
 
 fn faulty() -> Selector {

@@ -6,22 +6,24 @@
 //!
 //! Targets the votes, campaigns and acknowledgements of such a server, and the refusal of its disk.
 
-use super::Focus;
+use super::rounds;
 use crate::nemesis::crash;
+use crate::swarm::feature::{Feature, ON_RAFT};
 use labrpc::Rng;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::kit::bounds::BoundSteps;
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::plan::{Action, Plan, RuleAction, Selector};
 
-pub(super) const FOCUS: Focus = Focus {
+pub(super) const FOCUS: Feature = Feature {
     name: "lost-data",
     about: "logs lose their ends, disks are old or empty, and elections precede the repair",
-    weight: |it| 2 * u64::from(it.abilities.log_repair),
+    labs: ON_RAFT,
+    needs: |it| it.abilities.log_repair,
     install,
+    ..Feature::FOCUS
 };
 
-const ROUNDS: u64 = 5;
 const ELECTION: DurationRange = DurationRange::millis(1_000, 1_500);
 
 /// The server whose disk a round changes.
@@ -49,12 +51,12 @@ pub(super) fn divide_group(rng: &mut Rng, plan: &mut Plan, role: Selector) -> Se
     group
 }
 
-fn install(builder: &mut PlanBuilder, plan: &mut Plan, _: SimDuration) {
+fn install(builder: &mut PlanBuilder, plan: &mut Plan, length: SimDuration) {
     let rng = &mut builder.rng;
     plan.knobs.election = ELECTION;
     // With small requests, a repair has many steps.
     plan.knobs.max_entries = *rng.pick(&[Some(1), Some(2), plan.knobs.max_entries]);
-    for _ in 0..ROUNDS {
+    for _ in 0..rounds(length) {
         if rng.chance(800_000) { lose_needed_entries(rng, plan) } else { truncate(rng, plan) }
     }
     // This is the last round, because the server never returns.
@@ -117,7 +119,7 @@ fn replace_disk(rng: &mut Rng, plan: &mut Plan) {
         plan.roll_back(victim(), "old");
     }
     plan.disconnect(victim());
-    for _ in 0..*rng.pick(&[0, 1, 2, 2 * ROUNDS]) {
+    for _ in 0..*rng.pick(&[0, 1, 2, 10]) {
         plan.restart(victim()).sleep_millis(rng.in_range(1..=50)).crash(victim());
     }
     plan.disconnect(ahead()).connect(victim()).restart(victim());

@@ -3,30 +3,33 @@
 //!
 //! Targets messages without a limit, timers that ignore progress, and the loss of a burst's tail.
 
-use super::Focus;
 use super::bulk::{add_client, make_data_travel, put};
+use crate::swarm::feature::{Feature, Lab};
 use labrpc::Rng;
 use labrpc::settings;
 use labrpc::sim::SimDuration;
-use sim_model::kit::builder::PlanBuilder;
-use sim_model::kit::small_limits::size_between;
+use sim_model::kit::builder::{PlanBuilder, size_between};
 use sim_model::plan::{Condition, Knobs, KvOp, OnTimeout, Op, Plan, Selector, Step};
+use std::time::Duration;
 
-pub(super) const FOCUS: Focus = Focus {
+pub(super) const FOCUS: Feature = Feature {
     name: "narrow-links",
     about: "large values and snapshots fill links of a few Mbit/s, and their queues overflow",
-    weight: |builder| {
-        // A controller has no large values, and a simple Raft need not limit its messages.
-        let has_values = builder.is_store || !builder.abilities.own_state;
-        let fits =
-            builder.ring.is_some() || builder.supports(settings::APPEND_BYTES.name) && has_values;
-        2 * u64::from(fits && builder.supports(settings::LINK_QUEUE_BYTES.name))
+    // A controller has no large values, and a simple Raft need not limit its messages.
+    labs: &[Lab::Raft, Lab::Store, Lab::Shards, Lab::Ring],
+    needs: |it| {
+        (it.ring.is_some() || it.supports(settings::APPEND_BYTES.name))
+            && it.supports(settings::LINK_QUEUE_BYTES.name)
     },
+    weight: 1,
     install,
+    ..Feature::FOCUS
 };
 
 /// The script has ended by this time, so other faults may begin.
 const CALM: SimDuration = SimDuration::secs(15);
+/// The least time that the bursts need.
+const BURSTS: Duration = Duration::from_secs(3);
 
 fn install(builder: &mut PlanBuilder, plan: &mut Plan, duration: SimDuration) {
     let rate = *builder.rng.pick(&[250_000, 250_000, 375_000, 500_000]);
@@ -41,7 +44,7 @@ fn install(builder: &mut PlanBuilder, plan: &mut Plan, duration: SimDuration) {
     if builder.ring.is_some() {
         plan.knobs.ring.round_bytes = size_between(&mut builder.rng, 8 * size, 32 * size) as u32;
     } else {
-        (calm, end) = (CALM, SimDuration(CALM.0 + duration.0 / 3));
+        (calm, end) = (CALM, SimDuration(CALM.0 + duration.0.clamp(BURSTS, 2 * BURSTS)));
         choose_knobs(builder, plan, size);
         catch_up(&mut builder.rng, plan);
     }

@@ -2,19 +2,22 @@
 //!
 //! Targets mistakes that need two features at once. The marks count these pairs.
 
-use super::Focus;
 use super::activities::{
     allow_replacements, busy_client, data_move, replacement, rule_for_all, snapshots_in_chunks,
 };
 use crate::nemesis::{NemesisSteps, crash, it, later, other, remove_rule};
+use crate::swarm::feature::{Aspect, Feature};
 use labrpc::sim::{DiskConditions, DurationRange, SimDuration};
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::plan::{Action, MessageClass, Plan, RuleAction, Selector, Trigger, TriggerEvent};
 
-pub(super) const FOCUS: Focus = Focus {
+pub(super) const FOCUS: Feature = Feature {
     name: "pairs",
     about: "each kind of fault strikes servers in the middle of some of their activities",
-    weight: |_| 3,
+    weight: 3,
+    percent: 10,
+    changes: &[Aspect::Faults, Aspect::Members, Aspect::DataLoss, Aspect::ClockJumps],
+    excludes: &[Aspect::Members, Aspect::DataLoss],
     install: |builder, plan, duration| {
         snapshots_in_chunks(builder, plan);
         for stale in [false, true] {
@@ -41,6 +44,7 @@ pub(super) const FOCUS: Focus = Focus {
         }
         add_absences(builder, plan, duration);
     },
+    ..Feature::FOCUS
 };
 
 /// A server that leaves and returns causes elections, transfers, handoffs and repairs. Often it

@@ -3,20 +3,19 @@
 //!
 //! Targets servers that forget an object too early. With more copies, anti-entropy hides the loss.
 
-use super::Focus;
 use super::activities::data_move;
+use crate::swarm::feature::{Feature, Lab};
 use labrpc::sim::SimDuration;
 use sim_model::kit::bounds::BoundSteps;
 use sim_model::kit::dsl::idle_client;
 use sim_model::plan::{Action, Client, KvOp, Op, Selector, Step};
 use sim_model::system::ring::RingQuorums;
 
-pub(super) const FOCUS: Focus = Focus {
+pub(super) const FOCUS: Feature = Feature {
     name: "single-copies",
     about: "a server of a ring has the only copies of some writes, and faults strike while it passes them on",
-    weight: |builder| {
-        if builder.ring.is_some() && builder.ring_abilities.sloppy_quorums { 2 } else { 0 }
-    },
+    labs: &[Lab::Ring],
+    needs: |it| it.ring_abilities.sloppy_quorums,
     install: |builder, plan, duration| {
         let (it, others) = (|| Selector::s(1), || Selector::s(1).not());
         plan.knobs.ring.quorums = RingQuorums { r: 1, w: 1, sloppy: true };
@@ -24,13 +23,11 @@ pub(super) const FOCUS: Focus = Focus {
         // Only writes without a context: a later write must not replace a lost one.
         let write = |nth| {
             let key = format!("single{}.{}", nth / 20, nth % 3);
-            Op::Kv {
-                after: SimDuration(duration.0 / 200),
-                op: KvOp::Put { key, value: "v".into() },
-            }
+            Op::Kv { after: SimDuration::millis(60), op: KvOp::Put { key, value: "v".into() } }
         };
-        plan.clients.push(Client { ops: (0..200).map(write).collect(), ..idle_client(it()) });
-        for _ in 0..4 {
+        let ops = (0..duration.0.as_millis() / 60).map(write).collect();
+        plan.clients.push(Client { ops, ..idle_client(it()) });
+        for _ in 0..duration.0.as_secs() / 3 {
             plan.disconnect(it()).sleep_millis(builder.rng.in_range(300..=3_500)).connect(it());
             let span = SimDuration::millis(builder.rng.in_range(500..=1_500));
             match builder.rng.below(5) {
@@ -53,4 +50,5 @@ pub(super) const FOCUS: Focus = Focus {
             plan.act(Action::Heal).restart(Selector::All).sleep_millis(500);
         }
     },
+    ..Feature::FOCUS
 };

@@ -3,23 +3,23 @@
 //! Targets the code for a second page, piece or batch, and what remains when the data fits into
 //! fewer of them again.
 
-use super::Focus;
 use super::bulk::{add_steady_client, make_data_travel, put};
 use crate::nemesis::frequent_snapshots;
+use crate::swarm::feature::Feature;
+use crate::swarm::small_limits;
 use kvapi::{MAX_BATCH_BYTES, MAX_KEY, MAX_VALUE};
 use labrpc::Rng;
 use labrpc::settings;
 use labrpc::sim::SimDuration;
-use sim_model::kit::builder::PlanBuilder;
-use sim_model::kit::small_limits::{self, size_between};
+use sim_model::kit::builder::{PlanBuilder, size_between};
 use sim_model::plan::{Engines, KvOp, Op, Plan, PlannedOp};
 use sim_model::system::ring::RingQuorums;
 
-pub(super) const FOCUS: Focus = Focus {
+pub(super) const FOCUS: Feature = Feature {
     name: "sizes",
     about: "data grows and shrinks across small limits, while servers restart and catch up",
-    weight: |_| 2,
     install,
+    ..Feature::FOCUS
 };
 
 fn install(builder: &mut PlanBuilder, plan: &mut Plan, duration: SimDuration) {

@@ -3,20 +3,21 @@
 //!
 //! Targets fixed timeouts. Short delays hide them, because the cluster recovers when those end.
 
-use super::Focus;
+use crate::swarm::feature::{Feature, Lab};
 use labrpc::settings;
 use labrpc::sim::{DiskConditions, DurationRange, NetConditions, SimDuration};
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::plan::{Action, Plan, Selector, Step};
 
-pub(super) const FOCUS: Focus = Focus {
+pub(super) const FOCUS: Feature = Feature {
     name: "slowness",
     about: "all syncs or all messages are slower than the election timeout; commands must commit",
     // A store's clients would only fill the log while the servers wait for their disks.
-    weight: |it| {
-        u64::from(it.ring.is_none() && !it.is_store && it.supports(settings::STRICT_CHECKS.name))
-    },
+    labs: &[Lab::Raft, Lab::Controller],
+    needs: |it| it.supports(settings::STRICT_CHECKS.name),
+    weight: 1,
     install,
+    ..Feature::FOCUS
 };
 
 fn install(builder: &mut PlanBuilder, plan: &mut Plan, _: SimDuration) {

@@ -4,24 +4,22 @@
 //!
 //! Targets receivers that do not compare a term, a number, a version or a boot.
 
-use super::Focus;
 use super::activities::{
     allow_replacements, busy_client, data_move, replacement, rule_for_all, snapshots_in_chunks,
 };
 use crate::kv::load::{Load, Mix};
 use crate::nemesis::{crash, release, rule};
+use crate::swarm::feature::Feature;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::kit::bounds::BoundSteps;
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::plan::{Action, MessageClass, Plan, RuleAction, Selector, Step};
 
-pub(super) const FOCUS: Focus = Focus {
+pub(super) const FOCUS: Feature = Feature {
     name: "stale-messages",
     about: "messages of any kind are held across a restart, later writes, or a change of the leader or the members",
-    weight: |builder| match builder.ring {
-        Some(_) if !builder.ring_abilities.safe_collection => 0,
-        _ => 3,
-    },
+    needs: |it| it.ring.is_none() || it.ring_abilities.safe_collection,
+    weight: 3,
     install: |builder, plan, duration| {
         snapshots_in_chunks(builder, plan);
         if builder.rng.chance(300_000) {
@@ -34,7 +32,8 @@ pub(super) const FOCUS: Focus = Focus {
         if builder.is_store {
             // A steady writer soon outdates each reply.
             let mix = Mix { append: 0, put: 1_000, ..Mix::COURSE };
-            let load = Load { mix, pause: SimDuration::millis(160), ..Load::of(1, 250) };
+            let ops = 15 * duration.0.as_secs() as u32;
+            let load = Load { mix, pause: SimDuration::millis(160), ..Load::of(1, ops) };
             plan.clients.extend(load.clients(builder, plan.clients.len() + 1));
         }
         // Clients that wait long for a crashed server would miss its next boot.
@@ -62,6 +61,7 @@ pub(super) const FOCUS: Focus = Focus {
             }
         }
     },
+    ..Feature::FOCUS
 };
 
 fn it() -> Selector {

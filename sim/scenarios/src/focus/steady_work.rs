@@ -3,17 +3,18 @@
 //! Targets mistakes after which a service stops to serve. A run without work violates no check of
 //! safety, and under heavy faults its failed operations are no surprise.
 
-use super::Focus;
 use super::activities::data_move;
+use crate::swarm::feature::{Aspect, Feature, STORES};
 use labrpc::sim::SimDuration;
 use sim_model::kit::bounds::BoundSteps;
 use sim_model::kit::dsl::ScriptSteps;
 use sim_model::plan::{Action, Knobs, Plan, ReadMode, Selector, Step};
 
-pub(super) const FOCUS: Focus = Focus {
+pub(super) const FOCUS: Feature = Feature {
     name: "steady-work",
     about: "leaders change, servers restart and shards move, one at a time; every operation must succeed",
-    weight: |builder| if builder.is_store { 2 } else { 0 },
+    labs: STORES,
+    excludes: &[Aspect::Limits, Aspect::EdgeCases],
     install: |builder, plan, duration| {
         make_clients_patient(plan);
         plan.knobs.noop = builder.abilities.noop;
@@ -31,6 +32,7 @@ pub(super) const FOCUS: Focus = Focus {
         }
         plan.await_clients().expect_failures(0);
     },
+    ..Feature::FOCUS
 };
 
 /// Removes the reasons for which an operation may fail in a healthy cluster.

@@ -1,22 +1,27 @@
 //! The rarer commands of Redis in the swarms: they replace a share of the transactions, and use
 //! the same keys.
 
+use crate::swarm::feature::{Aspect, Feature};
 use labrpc::Rng;
 use sim_model::PlannedCall;
 use sim_model::history::MAX_KEY;
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::plan::{ExpireOption, KvOp, Op, Plan, PlannedCommand};
 
-/// The share of the seeds with transactions, and of their transactions, in parts per million.
-const SEEDS: u32 = 500_000;
+pub(crate) const FEATURE: Feature = Feature {
+    name: "redis-commands",
+    about: "the rarer commands of Redis replace some of the transactions",
+    needs: |it| it.has_extended_ops,
+    changes: &[Aspect::Cluster, Aspect::EdgeCases],
+    install: |builder, plan, _| add_extended_calls(builder, plan),
+    ..Feature::WORKLOAD
+};
+
+/// The share of the transactions, in parts per million.
 const SHARE: u32 = 400_000;
 
-/// For some seeds, replaces transactions of the plan's clients. All other choices stay the same.
-pub fn add_extended_calls(builder: &PlanBuilder, plan: &mut Plan) {
+fn add_extended_calls(builder: &PlanBuilder, plan: &mut Plan) {
     let mut rng = builder.separate_rng("extended calls");
-    if !builder.has_extended_ops || !rng.chance(SEEDS) {
-        return;
-    }
     let (clears, mut count) = (*rng.pick(&[0, 30_000, 100_000]), 0);
     let mut edges = builder.separate_rng("extended calls at the edges");
     let mut spans = builder.separate_rng("extended calls across shards");
@@ -45,9 +50,6 @@ pub fn add_extended_calls(builder: &PlanBuilder, plan: &mut Plan) {
             PlannedCall::Redis(commands.map(draw).collect())
         };
         *op = at_an_edge(&mut edges, &key).unwrap_or(call).to_op();
-    }
-    if count > 0 {
-        plan.sampled.push(format!("{count} transactions with the rarer commands of Redis"));
     }
 }
 

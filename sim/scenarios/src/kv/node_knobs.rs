@@ -1,19 +1,21 @@
 //! The combination of knobs that real nodes always have. Independent draws would almost never give
 //! all of them at once.
 
-use sim_model::kit::builder::PlanBuilder;
+use crate::swarm::feature::Feature;
+use labrpc::Rng;
 use sim_model::plan::{Knobs, Plan, ReadMode};
 
-/// The share of the seeds, in parts per million. Some faults then need other knobs, and set them.
-const SEEDS: u32 = 400_000;
+pub(crate) const FEATURE: Feature = Feature {
+    name: "node-knobs",
+    about: "all that real nodes enable is on, with sizes so small that a run reaches them",
+    // Other people's stores may lack these mechanisms.
+    needs: |it| it.has_extended_ops,
+    percent: 40,
+    install: |builder, plan, _| enable_what_nodes_enable(&mut builder.rng, plan),
+    ..Feature::WORKLOAD
+};
 
-/// For some seeds, enables all that real nodes enable. The sizes stay so small that a run reaches
-/// them. Other people's stores keep their knobs, because they may lack these mechanisms.
-pub(crate) fn enable_what_nodes_enable(builder: &PlanBuilder, plan: &mut Plan) {
-    let mut rng = builder.separate_rng("knobs of real nodes");
-    if !builder.has_extended_ops || !rng.chance(SEEDS) {
-        return;
-    }
+fn enable_what_nodes_enable(rng: &mut Rng, plan: &mut Plan) {
     let drawn = plan.knobs.clone();
     plan.knobs = Knobs {
         pre_vote: true,
@@ -30,5 +32,4 @@ pub(crate) fn enable_what_nodes_enable(builder: &PlanBuilder, plan: &mut Plan) {
         transfer_rate: Some(*rng.pick(&[1_000_000, 500_000_000])),
         ..drawn
     };
-    plan.sampled.push("knobs: all that real nodes enable".into());
 }

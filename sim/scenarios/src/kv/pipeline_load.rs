@@ -2,6 +2,7 @@
 //! the same keys as the other clients.
 
 use super::transaction_load::{TxnLoad, key_of, keys_beside};
+use crate::swarm::feature::{Aspect, Feature};
 use labrpc::Rng;
 use labrpc::sim::SimDuration;
 use sim_model::history::MAX_TTL_MILLIS;
@@ -10,8 +11,16 @@ use sim_model::plan::{ClientProtocol, Op, Plan, PlannedOp, PlannedTtl, Verb};
 use sim_model::{Pipeline, PipelineStep, PlannedCall};
 use std::collections::BTreeSet;
 
-/// The share of the seeds without a focus that have pipelines, in parts per million.
-const SEEDS: u32 = 500_000;
+pub(crate) const FEATURE: Feature = Feature {
+    name: "pipelines",
+    about: "pipelines of Redis and memcached replace some of the operations",
+    needs: |it| it.has_extended_ops,
+    percent: 40,
+    changes: &[Aspect::Cluster, Aspect::EdgeCases],
+    install: |builder, plan, _| add_pipelines(builder, plan),
+    ..Feature::WORKLOAD
+};
+
 /// Keys at the edges of the rule for hash tags.
 const TAGGED: [&str; 5] = ["k{}{k1}", "k{{k1}}", "k{k1}{k2}", "k}{k2}", "k{k1"];
 /// Amounts at the edges of the syntax, of the rounding, and of carries.
@@ -30,12 +39,8 @@ const AMOUNTS: [&str; 12] = [
     "1e",
 ];
 
-/// For some seeds, replaces operations of the plan's clients. All other choices stay the same.
-pub(crate) fn add_pipelines(builder: &PlanBuilder, plan: &mut Plan) {
+fn add_pipelines(builder: &PlanBuilder, plan: &mut Plan) {
     let mut rng = builder.separate_rng("pipelines");
-    if !builder.has_extended_ops || !rng.chance(SEEDS) {
-        return;
-    }
     let keys: BTreeSet<String> = plan.service_ops().into_iter().filter_map(key_of).collect();
     let (share, expiring) = (*rng.pick(&[30_000, 80_000]), *rng.pick(&[0, 300_000]));
     let (keys, mut count) = (Vec::from_iter(keys), 0);
@@ -50,9 +55,6 @@ pub(crate) fn add_pipelines(builder: &PlanBuilder, plan: &mut Plan) {
         let ops = TxnLoad::of_commands(own, expiring, via);
         let mut load = PipelineLoad { rng: &mut rng, ops, keys: &keys, home, count, values: 0 };
         *op = PlannedCall::Pipeline(Pipeline { via, steps: load.steps(via) }).to_op();
-    }
-    if count > 0 {
-        plan.sampled.push(format!("{count} pipelines of Redis and memcached"));
     }
 }
 

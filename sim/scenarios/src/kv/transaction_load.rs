@@ -3,16 +3,41 @@
 //! A transaction uses the key `k` of the operation that it replaces, and the keys `{k}.text` and
 //! `{k}.count`, which are in the same shard. So transactions meet the other operations.
 
+use crate::nemesis::NemesisSteps;
+use crate::swarm::feature::{Aspect, Feature, STORES};
 use labrpc::Rng;
-use labrpc::sim::SimDuration;
+use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::plan::{
-    Action, ClientProtocol, Fault, KvOp, Op, Plan, PlannedCondition, PlannedOp, PlannedTtl,
-    PlannedTxn, Selector, Verb,
+    Action, ClientProtocol, KvOp, Op, Plan, PlannedCondition, PlannedOp, PlannedTtl, PlannedTxn,
+    Selector, Verb,
 };
 
-/// The share of the seeds that have transactions, in parts per million.
-const SEEDS: u32 = 500_000;
+pub(crate) const FEATURE: Feature = Feature {
+    name: "transactions",
+    about: "transactions, keys with a time to live, and watchers replace some of the operations",
+    needs: |it| it.abilities.transactions,
+    percent: 60,
+    install: |builder, plan, _| add_transactions(builder, plan),
+    ..Feature::WORKLOAD
+};
+
+/// The jumps among the random faults are too short and too rare to expire a key early.
+pub(crate) const LONG_CLOCK_JUMPS: Feature = Feature {
+    name: "long-clock-jumps",
+    about: "the clocks of leaders jump by more than most keys have left to live",
+    labs: STORES,
+    needs: |it| it.abilities.transactions,
+    percent: 25,
+    changes: &[Aspect::Faults, Aspect::ClockJumps],
+    install: |builder, plan, duration| {
+        for at in builder.times(duration, DurationRange::millis(500, 4_000)) {
+            let by = SimDuration::millis(builder.rng.in_range(1_000..=4_000));
+            plan.at(at, Action::ClockJump { who: Selector::Leader, by });
+        }
+    },
+    ..Feature::FAULT
+};
 
 /// The choices of one seed, and the random numbers of one client.
 pub(crate) struct TxnLoad {
@@ -28,15 +53,9 @@ pub(crate) struct TxnLoad {
     spread: Vec<String>,
 }
 
-/// For some seeds, replaces operations of the plan's clients. The choices have their own random
-/// numbers, so all other choices of a seed stay the same.
-pub fn add_transactions(builder: &PlanBuilder, plan: &mut Plan) {
+fn add_transactions(builder: &PlanBuilder, plan: &mut Plan) {
     let mut rng = builder.separate_rng("transactions");
-    let hot_key = plan.service_ops().into_iter().find_map(key_of);
-    let Some(hot_key) = hot_key.filter(|_| builder.abilities.transactions && rng.chance(SEEDS))
-    else {
-        return;
-    };
+    let Some(hot_key) = plan.service_ops().into_iter().find_map(key_of) else { return };
     let share = *rng.pick(&[200_000, 500_000, 900_000]);
     let expiring = *rng.pick(&[0, 200_000, 600_000, 600_000]);
     let kept = *rng.pick(&[0, 100, 500, 2_000, 2_000]);
@@ -50,29 +69,10 @@ pub fn add_transactions(builder: &PlanBuilder, plan: &mut Plan) {
         load.replace(&mut client.ops, number);
     }
     plan.sampled.push(format!(
-        "transactions and watchers: {} % of the operations, {} % of their writes with a time to \
-         live, {kept} bytes of changes",
+        "{} % of the operations, {} % of their writes with a time to live, {kept} bytes of changes",
         share / 10_000,
         expiring / 10_000
     ));
-}
-
-/// For some seeds with times to live, the clocks of leaders jump by more than most keys have left.
-/// The jumps among the other faults are too short and too rare to expire a key early.
-pub fn add_long_clock_jumps(builder: &PlanBuilder, plan: &mut Plan, duration: SimDuration) {
-    let mut rng = builder.separate_rng("long clock jumps");
-    let sets_ttl =
-        |op: &PlannedOp| matches!(op.verb, Verb::Set { expire: PlannedTtl::After(_), .. });
-    let has_ttl = |op: &KvOp| matches!(op, KvOp::Txn(txn) if txn.ops.iter().any(sets_ttl));
-    if !rng.chance(400_000) || !plan.service_ops().into_iter().any(has_ttl) {
-        return;
-    }
-    for _ in 0..8 {
-        let at = SimDuration::millis(rng.below(duration.0.as_millis() as u64));
-        let by = SimDuration::millis(rng.in_range(1_000..=4_000));
-        plan.faults.push(Fault { at, action: Action::ClockJump { who: Selector::Leader, by } });
-    }
-    plan.sampled.push("faults: the clocks of leaders jump by seconds".into());
 }
 
 /// A key, and a text and a counter in the same shard.

@@ -5,19 +5,16 @@
 //! Targets migration steps that belong to an older configuration, run twice, or stop when the
 //! leader that started them crashes.
 
-use super::{
-    AFTER_ELECTION, AppliesTo, BEFORE_TIMEOUT, NOW, Nemesis, NemesisSteps, TWO_ROUND_TRIPS, crash,
-    it,
-};
+use super::{AFTER_ELECTION, BEFORE_TIMEOUT, NOW, NemesisSteps, TWO_ROUND_TRIPS, crash, it};
+use crate::swarm::feature::{Feature, Lab};
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::plan::{Action, KvOp, Plan, TriggerEvent};
 
-pub const NEMESIS: Nemesis = Nemesis {
+pub(super) const NEMESIS: Feature = Feature {
     name: "config-storm",
     about: "configurations change faster than shards move, and servers crash during migrations",
-    applies_to: AppliesTo::Shards,
-    targets_messages: false,
+    labs: &[Lab::Shards],
     install: |builder, plan, duration| {
         let pace = DurationRange::of(
             SimDuration::millis(20),
@@ -43,6 +40,7 @@ pub const NEMESIS: Nemesis = Nemesis {
         let then = [(after, crash(it(), power)), (back, Action::Restart(it()))];
         plan.whenever(event, SimDuration::millis(400), 200_000, then);
     },
+    ..Feature::NEMESIS
 };
 
 /// Returns one configuration change, or several that belong together.

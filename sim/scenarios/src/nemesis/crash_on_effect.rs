@@ -8,15 +8,14 @@
 //! Targets promises that are made before the data is durable, and steps in the wrong order. The
 //! seed picks the effect, and which occurrence of it.
 
-use super::{AppliesTo, Nemesis, NemesisSteps, frequent_snapshots};
+use super::{NemesisSteps, frequent_snapshots};
+use crate::swarm::feature::Feature;
 use labrpc::sim::{CrashTiming, DurationRange, Effect, SimDuration};
 use sim_model::plan::{Action, Selector};
 
-pub const NEMESIS: Nemesis = Nemesis {
+pub(super) const NEMESIS: Feature = Feature {
     name: "crash-on-effect",
     about: "servers crash right before or after a write, sync, rename, truncation, message, or event",
-    applies_to: AppliesTo::Raft,
-    targets_messages: false,
     install: |builder, plan, duration| {
         let often = [Effect::Write, Effect::Sync, Effect::Send, Effect::Emit];
         // These effects are rare: most occur only when a file is replaced.
@@ -53,4 +52,5 @@ pub const NEMESIS: Nemesis = Nemesis {
             plan.at(at, act);
         }
     },
+    ..Feature::NEMESIS
 };

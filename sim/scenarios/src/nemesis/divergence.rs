@@ -4,15 +4,14 @@
 //! Targets conflict detection and truncation of follower logs (§5.3), and elections with long,
 //! outdated logs (§5.4.1).
 
-use super::{AppliesTo, Nemesis, NemesisSteps, it};
+use super::{NemesisSteps, it};
+use crate::swarm::feature::Feature;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::plan::{Action, Selector, TriggerEvent};
 
-pub const NEMESIS: Nemesis = Nemesis {
+pub(super) const NEMESIS: Feature = Feature {
     name: "divergence",
     about: "leaders are cut off, keep appending entries, and return with divergent logs",
-    applies_to: AppliesTo::Raft,
-    targets_messages: false,
     install: |builder, plan, _| {
         let companions = builder.rng.below(2) as u32;
         let side = it().or(Selector::Followers.any(companions));
@@ -33,4 +32,5 @@ pub const NEMESIS: Nemesis = Nemesis {
         let then = [(soon, cut), (away, Action::Heal)];
         plan.whenever(TriggerEvent::Elected, rest, 900_000, then);
     },
+    ..Feature::NEMESIS
 };

@@ -4,19 +4,16 @@
 //! Targets votes and terms that are sent before they are durable (§5.2), and votes that are counted
 //! twice.
 
-use super::{
-    AppliesTo, BEFORE_TIMEOUT, NOW, Nemesis, NemesisSteps, crash, it, other, release, remove_rule,
-    rule,
-};
+use super::{BEFORE_TIMEOUT, NOW, NemesisSteps, crash, it, other, release, remove_rule, rule};
+use crate::swarm::feature::Feature;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::plan::{Action, RuleAction, Selector, TriggerEvent};
 use sim_model::system::MessageClass;
 
-pub const NEMESIS: Nemesis = Nemesis {
+pub(super) const NEMESIS: Feature = Feature {
     name: "double-vote",
     about: "vote requests are delayed, and voters lose power after their vote and are asked again",
-    applies_to: AppliesTo::Raft,
-    targets_messages: true,
+    needs: |it| it.knows_messages(),
     install: |builder, plan, _| {
         // Similar election timeouts make concurrent candidates likely.
         plan.knobs.election = DurationRange::of(
@@ -76,4 +73,5 @@ pub const NEMESIS: Nemesis = Nemesis {
         ];
         plan.whenever(TriggerEvent::Voted, SimDuration::millis(50), 200_000, cut);
     },
+    ..Feature::NEMESIS
 };

@@ -5,19 +5,16 @@
 //! seldom reach this state, because several consecutive leaders must fail this way, and the server
 //! with the most divergent log must return first.
 
-use super::{
-    AppliesTo, BEFORE_TIMEOUT, NOW, Nemesis, NemesisSteps, TWO_ROUND_TRIPS, crash, it, remove_rule,
-    rule,
-};
+use super::{BEFORE_TIMEOUT, NOW, NemesisSteps, TWO_ROUND_TRIPS, crash, it, remove_rule, rule};
+use crate::swarm::feature::Feature;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::plan::{Action, RuleAction, Selector, TriggerEvent};
 use sim_model::system::MessageClass;
 
-pub const NEMESIS: Nemesis = Nemesis {
+pub(super) const NEMESIS: Feature = Feature {
     name: "fig8",
     about: "leaders crash after replicating entries to few followers; the most divergent server returns first",
-    applies_to: AppliesTo::Raft,
-    targets_messages: true,
+    needs: |it| it.knows_messages(),
     install: |builder, plan, _| {
         // With one entry in each request, the backlog is not replicated all at once.
         plan.knobs.max_entries = Some(1);
@@ -41,4 +38,5 @@ pub const NEMESIS: Nemesis = Nemesis {
             ],
         );
     },
+    ..Feature::NEMESIS
 };

@@ -5,18 +5,15 @@
 //! Targets moves that only the leader that started them can finish, and copies that are deleted too
 //! early or never.
 
-use super::{
-    AFTER_ELECTION, AppliesTo, BEFORE_TIMEOUT, NOW, Nemesis, NemesisSteps, TWO_ROUND_TRIPS, crash,
-    later,
-};
+use super::{AFTER_ELECTION, BEFORE_TIMEOUT, NOW, NemesisSteps, TWO_ROUND_TRIPS, crash, later};
+use crate::swarm::feature::{Feature, Lab};
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::plan::{Action, KvOp, Selector, TriggerEvent};
 
-pub const NEMESIS: Nemesis = Nemesis {
+pub(super) const NEMESIS: Feature = Feature {
     name: "interrupted-move",
     about: "whole groups or their leaders crash right after a shard has arrived at its new owner",
-    applies_to: AppliesTo::Shards,
-    targets_messages: false,
+    labs: &[Lab::Shards],
     install: |builder, plan, duration| {
         // A group leaves and joins again, so that several shards move at once. Group 1 is the
         // controller.
@@ -48,4 +45,5 @@ pub const NEMESIS: Nemesis = Nemesis {
         // the effect.
         plan.whenever(TriggerEvent::ShardInstalled, SimDuration::secs(2), 700_000, then);
     },
+    ..Feature::NEMESIS
 };

@@ -4,16 +4,16 @@
 //! Targets snapshots that are installed over newer state, twice, partially, or concurrently with
 //! the service's own snapshots (§7).
 
-use super::{AppliesTo, Nemesis, NemesisSteps, frequent_snapshots, later, remove_rule, rule};
+use super::{NemesisSteps, frequent_snapshots, later, remove_rule, rule};
+use crate::swarm::feature::Feature;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::plan::{Action, RuleAction, Selector};
 use sim_model::system::MessageClass;
 
-pub const NEMESIS: Nemesis = Nemesis {
+pub(super) const NEMESIS: Feature = Feature {
     name: "laggard",
     about: "a follower is away while the others take snapshots, and receives messages twice after its return",
-    applies_to: AppliesTo::Raft,
-    targets_messages: true,
+    needs: |it| it.knows_messages(),
     install: |builder, plan, duration| {
         frequent_snapshots(builder, plan);
         let late = DurationRange::of(
@@ -76,4 +76,5 @@ pub const NEMESIS: Nemesis = Nemesis {
             }
         }
     },
+    ..Feature::NEMESIS
 };

@@ -3,18 +3,14 @@
 //!
 //! Targets promises that the leader makes to followers or clients before the data is durable.
 
-use super::{
-    AFTER_ELECTION, AppliesTo, BEFORE_TIMEOUT, NOW, Nemesis, NemesisSteps, TWO_ROUND_TRIPS, crash,
-    it,
-};
+use super::{AFTER_ELECTION, BEFORE_TIMEOUT, NOW, NemesisSteps, TWO_ROUND_TRIPS, crash, it};
+use crate::swarm::feature::Feature;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::plan::{Action, TriggerEvent};
 
-pub const NEMESIS: Nemesis = Nemesis {
+pub(super) const NEMESIS: Feature = Feature {
     name: "leader-hunter",
     about: "the leader crashes, is cut off, or is paused within two round trips of a critical event",
-    applies_to: AppliesTo::Raft,
-    targets_messages: false,
     install: |builder, plan, _| {
         let events = [
             TriggerEvent::Elected,
@@ -45,4 +41,5 @@ pub const NEMESIS: Nemesis = Nemesis {
             [(after, strike), (back, undo)],
         );
     },
+    ..Feature::NEMESIS
 };

@@ -4,18 +4,16 @@
 //! Targets servers that accept a message without checking its term, or a reply without checking
 //! which request it answers.
 
-use super::{
-    AppliesTo, NOW, Nemesis, NemesisSteps, it, release, remove_rule, rule, transfer_leadership,
-};
+use super::{NOW, NemesisSteps, it, release, remove_rule, rule, transfer_leadership};
+use crate::swarm::feature::Feature;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::plan::{Action, RuleAction, Selector, TriggerEvent};
 use sim_model::system::MessageClass;
 
-pub const NEMESIS: Nemesis = Nemesis {
+pub(super) const NEMESIS: Feature = Feature {
     name: "leadership-flap",
     about: "leaders are deposed and lead again while messages from their first leadership arrive",
-    applies_to: AppliesTo::Raft,
-    targets_messages: true,
+    needs: |it| it.knows_messages(),
     install: |builder, plan, duration| {
         transfer_leadership(builder, plan, duration);
         let classes = [
@@ -48,4 +46,5 @@ pub const NEMESIS: Nemesis = Nemesis {
             ],
         );
     },
+    ..Feature::NEMESIS
 };

@@ -8,10 +8,8 @@
 //! to the nemesis `lease-skew`, no reply is late: otherwise the followers would have answered later
 //! heartbeats too, and their promises would outlast such a lease.
 
-use super::{
-    AppliesTo, BEFORE_TIMEOUT, NOW, Nemesis, NemesisSteps, TWO_ROUND_TRIPS, crash, it, release,
-    remove_rule,
-};
+use super::{BEFORE_TIMEOUT, NOW, NemesisSteps, TWO_ROUND_TRIPS, crash, it, release, remove_rule};
+use crate::swarm::feature::{Aspect, Feature, STORES};
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::plan::{Action, ReadMode, RuleAction, Selector, TriggerEvent};
 use sim_model::system::MessageClass;
@@ -24,13 +22,13 @@ const FASTEST: u32 = 1_200_000;
 /// first one.
 const ALL_REPLIES: DurationRange = DurationRange::millis(2, 4);
 
-pub const NEMESIS: Nemesis = Nemesis {
+pub(super) const NEMESIS: Feature = Feature {
     name: "lease-race",
     about: "leaders with slow clocks are cut off with a fresh lease, and receive reads when the next leader is elected",
-    applies_to: AppliesTo::Service,
-    targets_messages: true,
+    labs: STORES,
+    needs: |it| it.knows_messages(),
+    excludes: &[Aspect::ClockJumps],
     install: |builder, plan, _| {
-        // Leases require clocks without jumps. The swarm adds no clock jumps to plans with leases.
         plan.knobs.reads = ReadMode::Lease;
         // Without an entry of the current term, a leader cannot serve reads under a lease.
         plan.knobs.noop = builder.abilities.noop;
@@ -69,6 +67,7 @@ pub const NEMESIS: Nemesis = Nemesis {
             then,
         );
     },
+    ..Feature::NEMESIS
 };
 
 /// One follower loses contact with the leader. The other followers still answer the leader, and

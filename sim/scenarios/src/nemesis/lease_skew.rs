@@ -4,7 +4,8 @@
 //! Targets leases that start when a reply arrives, or that depend on synchronized clocks (thesis
 //! 6.4.1).
 
-use super::{AppliesTo, NOW, Nemesis, NemesisSteps, it, remove_rule, rule, transfer_leadership};
+use super::{NOW, NemesisSteps, it, remove_rule, rule, transfer_leadership};
+use crate::swarm::feature::{Aspect, Feature, STORES};
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::plan::{Action, ReadMode, RuleAction, Selector, TriggerEvent};
 use sim_model::system::MessageClass;
@@ -13,14 +14,14 @@ use sim_model::system::MessageClass;
 /// uses the same range.
 const RATES: std::ops::RangeInclusive<u64> = 800_000..=1_200_000;
 
-pub const NEMESIS: Nemesis = Nemesis {
+pub(super) const NEMESIS: Feature = Feature {
     name: "lease-skew",
     about: "clocks drift, and leaders that receive late replies serve reads after they have been replaced",
-    applies_to: AppliesTo::Service,
-    targets_messages: true,
+    labs: STORES,
+    needs: |it| it.knows_messages(),
+    excludes: &[Aspect::ClockJumps],
     install: |builder, plan, duration| {
         transfer_leadership(builder, plan, duration);
-        // Leases require clocks without jumps. The swarm adds no clock jumps to plans with leases.
         plan.knobs.reads = *builder.rng.pick(&[ReadMode::Lease, ReadMode::Lease, ReadMode::Index]);
         // Without an entry of the current term, a leader cannot serve reads under a lease.
         plan.knobs.noop = builder.abilities.noop;
@@ -72,4 +73,5 @@ pub const NEMESIS: Nemesis = Nemesis {
             ],
         );
     },
+    ..Feature::NEMESIS
 };

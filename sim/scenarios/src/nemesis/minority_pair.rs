@@ -4,18 +4,16 @@
 //!
 //! Targets acknowledgements that are accepted in a later term than the one in which they were sent.
 
-use super::{
-    AppliesTo, NOW, Nemesis, NemesisSteps, it, release, remove_rule, rule, transfer_leadership,
-};
+use super::{NOW, NemesisSteps, it, release, remove_rule, rule, transfer_leadership};
+use crate::swarm::feature::Feature;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::plan::{Action, RuleAction, Selector, TriggerEvent};
 use sim_model::system::MessageClass;
 
-pub const NEMESIS: Nemesis = Nemesis {
+pub(super) const NEMESIS: Feature = Feature {
     name: "minority-pair",
     about: "leaders continue with a minority, lose their entries, and lead again while old acknowledgements arrive",
-    applies_to: AppliesTo::Raft,
-    targets_messages: true,
+    needs: |it| it.knows_messages(),
     install: |builder, plan, duration| {
         transfer_leadership(builder, plan, duration);
         // If possible, the leader and these followers are fewer than a majority.
@@ -52,4 +50,5 @@ pub const NEMESIS: Nemesis = Nemesis {
         let rest = SimDuration::millis(builder.rng.in_range(2_500..=4_000));
         plan.whenever(TriggerEvent::Elected, rest, 900_000, then);
     },
+    ..Feature::NEMESIS
 };

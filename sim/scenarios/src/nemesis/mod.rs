@@ -2,7 +2,7 @@
 //! seldom create the situation in which such a mistake has an effect.
 //!
 //! Each nemesis has its own file. The head of the file describes the situation, and then the
-//! mistakes that the nemesis targets. The swarm ([`crate::swarm`]) samples nemeses for each seed.
+//! mistakes that the nemesis targets. Each is a feature of the [swarms](crate::swarm).
 
 mod config_storm;
 mod crash_on_effect;
@@ -15,6 +15,7 @@ mod leader_hunter;
 mod leadership_flap;
 mod lease_race;
 mod lease_skew;
+mod lost_after_ack;
 mod minority_pair;
 mod power_fail;
 mod quiesce;
@@ -22,41 +23,13 @@ mod restarted_leader;
 mod snapshot_chunks;
 mod topologies;
 
+use crate::swarm::feature::Feature;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::plan::{Action, Fault, Plan, RuleAction, Selector, Trigger, TriggerEvent};
 use sim_model::system::MessageClass;
 
-/// The systems that a nemesis applies to.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum AppliesTo {
-    /// Any Raft, with any service on top.
-    Raft,
-    /// A key/value service.
-    Service,
-    /// A sharded store.
-    Shards,
-}
-
-/// A named combination of faults and triggers.
-#[derive(Clone, Copy)]
-pub struct Nemesis {
-    /// Unique name.
-    pub name: &'static str,
-    /// What the nemesis does to the cluster.
-    pub about: &'static str,
-    /// The systems that the nemesis applies to.
-    pub applies_to: AppliesTo,
-    /// Whether the nemesis targets message classes. The system must then name its message kinds.
-    pub targets_messages: bool,
-    /// Adds the nemesis to a plan. Faults at fixed times begin within this duration from the start
-    /// of the run. Triggers are active until the final phase.
-    pub install: fn(&mut PlanBuilder, &mut Plan, SimDuration),
-}
-
-/// The nemeses that the swarm samples together, in this order. One more nemesis in this list would
-/// change the plans of all seeds, so add new ones to [`SAMPLED_ALONE`].
-pub const SAMPLED_TOGETHER: &[Nemesis] = &[
+pub(crate) const NEMESES: &[Feature] = &[
     fig8::NEMESIS,
     crash_on_effect::NEMESIS,
     leader_hunter::NEMESIS,
@@ -71,16 +44,11 @@ pub const SAMPLED_TOGETHER: &[Nemesis] = &[
     config_storm::NEMESIS,
     power_fail::NEMESIS,
     lease_skew::NEMESIS,
+    interrupted_move::NEMESIS,
+    snapshot_chunks::NEMESIS,
+    lease_race::NEMESIS,
+    lost_after_ack::NEMESIS,
 ];
-
-/// The nemeses that the swarm samples independently, each with its own random numbers.
-pub const SAMPLED_ALONE: &[Nemesis] =
-    &[interrupted_move::NEMESIS, snapshot_chunks::NEMESIS, lease_race::NEMESIS];
-
-/// Returns all nemeses.
-pub fn all() -> impl Iterator<Item = &'static Nemesis> {
-    SAMPLED_TOGETHER.iter().chain(SAMPLED_ALONE)
-}
 
 /// Selects the server that the event of a trigger concerns.
 pub(crate) fn it() -> Selector {

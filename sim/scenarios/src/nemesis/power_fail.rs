@@ -3,15 +3,14 @@
 //!
 //! Targets replies that are sent before a majority has made the entry durable.
 
-use super::{AppliesTo, NOW, Nemesis, NemesisSteps};
+use super::{NOW, NemesisSteps};
+use crate::swarm::feature::Feature;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::plan::{Action, Selector, TriggerEvent};
 
-pub const NEMESIS: Nemesis = Nemesis {
+pub(super) const NEMESIS: Feature = Feature {
     name: "power-fail",
     about: "several or all servers lose power right after a reply or a commit",
-    applies_to: AppliesTo::Raft,
-    targets_messages: false,
     install: |builder, plan, _| {
         let who = [
             Selector::All,
@@ -38,4 +37,5 @@ pub const NEMESIS: Nemesis = Nemesis {
             then,
         );
     },
+    ..Feature::NEMESIS
 };

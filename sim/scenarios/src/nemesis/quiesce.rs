@@ -3,15 +3,14 @@
 //!
 //! Targets work that only a new command or request triggers.
 
-use super::{AppliesTo, Nemesis, NemesisSteps, later};
+use super::{NemesisSteps, later};
+use crate::swarm::feature::Feature;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::plan::{Action, Selector};
 
-pub const NEMESIS: Nemesis = Nemesis {
+pub(super) const NEMESIS: Feature = Feature {
     name: "quiesce",
     about: "clients pause while servers restart and links are restored",
-    applies_to: AppliesTo::Raft,
-    targets_messages: false,
     install: |builder, plan, duration| {
         for at in builder.times(duration, DurationRange::millis(3_000, 8_000)) {
             let silence = SimDuration::millis(builder.rng.in_range(1_000..=3_000));
@@ -27,4 +26,5 @@ pub const NEMESIS: Nemesis = Nemesis {
             );
         }
     },
+    ..Feature::NEMESIS
 };

@@ -6,18 +6,17 @@
 //! 6.4), and request numbers.
 
 use super::{
-    AppliesTo, BEFORE_TIMEOUT, NOW, Nemesis, NemesisSteps, crash, it, release, remove_rule, rule,
-    transfer_leadership,
+    BEFORE_TIMEOUT, NOW, NemesisSteps, crash, it, release, remove_rule, rule, transfer_leadership,
 };
+use crate::swarm::feature::Feature;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::plan::{Action, RuleAction, Selector, TriggerEvent};
 use sim_model::system::MessageClass;
 
-pub const NEMESIS: Nemesis = Nemesis {
+pub(super) const NEMESIS: Feature = Feature {
     name: "restarted-leader",
     about: "leaders restart, lead again, and serve reads while rejections from before the restart arrive",
-    applies_to: AppliesTo::Raft,
-    targets_messages: true,
+    needs: |it| it.knows_messages(),
     install: |builder, plan, duration| {
         transfer_leadership(builder, plan, duration);
         // Without check-quorum the isolated server keeps believing that it leads. With the short
@@ -45,4 +44,5 @@ pub const NEMESIS: Nemesis = Nemesis {
         let rest = SimDuration::millis(builder.rng.in_range(3_000..=5_000));
         plan.whenever(TriggerEvent::Elected, rest, 900_000, then);
     },
+    ..Feature::NEMESIS
 };

@@ -5,16 +5,16 @@
 //! Targets followers that combine chunks of different snapshots, attempts or leaders, and leaders
 //! that continue at another offset than the follower expects (Figure 13, rules 1 to 4).
 
-use super::{AppliesTo, Nemesis, NemesisSteps, frequent_snapshots, it, later, other, rule};
+use super::{NemesisSteps, frequent_snapshots, it, later, other, rule};
+use crate::swarm::feature::Feature;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::plan::{Action, RuleAction, Selector, TriggerEvent};
 use sim_model::system::MessageClass;
 
-pub const NEMESIS: Nemesis = Nemesis {
+pub(super) const NEMESIS: Feature = Feature {
     name: "snapshot-chunks",
     about: "followers or leaders are cut off in the middle of a snapshot transfer, and all chunks arrive twice",
-    applies_to: AppliesTo::Raft,
-    targets_messages: true,
+    needs: |it| it.knows_messages(),
     install: |builder, plan, duration| {
         frequent_snapshots(builder, plan);
         plan.knobs.chunk = *builder.rng.pick(&[100, 200]);
@@ -53,4 +53,5 @@ pub const NEMESIS: Nemesis = Nemesis {
         ];
         plan.whenever(TriggerEvent::Delivered(chunks), SimDuration::secs(4), 1_000_000, then);
     },
+    ..Feature::NEMESIS
 };

@@ -4,15 +4,14 @@
 //! Targets elections that depose a working leader (thesis 9.6, 6.2), and deposed servers that still
 //! act as leader.
 
-use super::{AppliesTo, Nemesis, NemesisSteps, later};
+use super::{NemesisSteps, later};
+use crate::swarm::feature::Feature;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::plan::{Action, Plan, Selector};
 
-pub const NEMESIS: Nemesis = Nemesis {
+pub(super) const NEMESIS: Feature = Feature {
     name: "topologies",
     about: "bridges, chains, and one-way links last for seconds",
-    applies_to: AppliesTo::Raft,
-    targets_messages: false,
     install: |builder, plan, duration| {
         for at in builder.times(duration, DurationRange::millis(1_500, 8_000)) {
             match builder.rng.below(4) {
@@ -27,6 +26,7 @@ pub const NEMESIS: Nemesis = Nemesis {
             );
         }
     },
+    ..Feature::NEMESIS
 };
 
 /// In its group, each server can communicate only with the servers before and after it.

@@ -1,6 +1,7 @@
 //! Membership scenarios: failed servers are replaced, learners catch up, and leaders are removed.
 
 use super::chaos;
+use crate::swarm::feature::{Aspect, Feature, Lab};
 use labrpc::sim::SimDuration;
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::kit::dsl::{ScriptSteps, s};
@@ -174,8 +175,20 @@ fn change_voters(builder: &mut PlanBuilder, plan: &mut Plan, duration: SimDurati
     }
 }
 
+pub(crate) const FEATURE: Feature = Feature {
+    name: "changing-voters",
+    about: "an administrator wants other voters again and again, without waiting for the last change",
+    labs: &[Lab::Raft],
+    needs: |it| it.abilities.membership,
+    percent: 20,
+    changes: &[Aspect::Faults, Aspect::Members],
+    excludes: &[Aspect::Members],
+    install: add_changes,
+    ..Feature::NEMESIS
+};
+
 /// Adds spares and membership changes to a plan.
-pub(crate) fn add_changes(builder: &mut PlanBuilder, plan: &mut Plan, duration: SimDuration) {
+fn add_changes(builder: &mut PlanBuilder, plan: &mut Plan, duration: SimDuration) {
     let voters = plan.servers.saturating_sub(builder.rng.in_range(1..=3) as u32).max(1);
     *plan = with_spares(builder, std::mem::take(plan), voters);
     plan.final_phase.core = plan.default_core_servers();

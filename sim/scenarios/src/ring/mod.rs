@@ -1,5 +1,6 @@
 //! Scenarios for a ring: a leaderless store in the style of Dynamo.
 
+pub(crate) mod features;
 mod full_disks;
 mod load;
 mod losses;
@@ -15,5 +16,6 @@ use std::sync::Arc;
 
 /// The suite of a ring.
 pub fn suite(system: Arc<dyn RingSystem>) -> Suite {
-    Suite::of(System::Ring(system), load::SCENARIOS.iter().chain(targeted::SCENARIOS))
+    let all = [load::SCENARIOS, crate::swarm::RING_SWARMS, targeted::SCENARIOS];
+    Suite::of(System::Ring(system), all.into_iter().flatten())
 }

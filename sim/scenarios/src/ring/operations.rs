@@ -1,36 +1,41 @@
-//! The swarm in which operators run the procedures of a ring: under faults, two at once,
+//! The runs in which operators run the procedures of a ring: under faults, two at once,
 //! interrupted and repeated. Each seed tells one of the stories in `operator_stories`.
 
-use super::load::{DURATION, add_random_faults, sample_clients, sample_quorums};
+use super::features::{add_random_faults, sample_clients, sample_quorums};
+use super::load::DURATION;
 use super::losses::sample_storage;
 use super::operator_stories::STORIES;
 use super::story::ring_plan;
+use crate::swarm::feature::{Aspect, Feature, Lab};
 use labrpc::sim::SimDuration;
 use labrpc::{NodeId, Rng, settings};
-use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::builder::{PlanBuilder, size_between};
 use sim_model::kit::dsl::idle_client;
-use sim_model::kit::small_limits::{self, size_between};
-use sim_model::kit::{Scenario, faults};
+use sim_model::kit::faults;
 use sim_model::plan::{Action, Client, KvOp, Op, Plan, Selector};
 use sim_model::system::ring::{RANGES, RingKnobs, RingQuorums};
 use sim_model::{MoveFailure, Operator, OperatorCommand, Procedure, RingProcedure};
 
-/// For a ring that has the procedures. A `Plan` cannot hold these runs.
-pub(crate) const SCENARIOS: &[Scenario] = &[Scenario::swarm(
-    "ring-operations-swarm",
-    "Operators move, replace, remove, back up and restore under faults; each command does what it says.",
-    swarm,
-)];
+pub(crate) const FOCUS: Feature = Feature {
+    name: "ring-operators",
+    about: "operators move, replace, remove, back up and restore under faults",
+    labs: &[Lab::Ring],
+    needs: |it| it.supports(settings::RING_ENGINES.name),
+    weight: 26,
+    excludes: &[Aspect::Cluster],
+    install: |builder, plan, _| *plan = draw(builder),
+    ..Feature::FOCUS
+};
 
 /// The keys that a client writes once at the start, and how many of them another deletes later.
 const EARLY_KEYS: u64 = 24;
 const DELETED_KEYS: u64 = 8;
 
-fn swarm(builder: &mut PlanBuilder) -> Plan {
+fn draw(builder: &mut PlanBuilder) -> Plan {
     let (about, tell) = STORIES[builder.seed as usize % STORIES.len()];
     let mut plan = sample_ring(builder);
     plan.sampled.push(format!("operators: {about}"));
-    sample_clients(&mut builder.rng, &mut plan, builder.ring_abilities);
+    sample_clients(builder, &mut plan, DURATION);
     add_lasting_keys(&mut plan);
     sample_storage(builder, &mut plan);
     plan.set(settings::EXPECT_REST.name, 1);
@@ -42,7 +47,6 @@ fn swarm(builder: &mut PlanBuilder) -> Plan {
     plan.sleep(DURATION);
     tell(&mut OperatorStage { builder, plan: &mut plan, servers });
     super::full_disks::add_to_some(builder, &mut plan);
-    small_limits::add_to_some(builder, &mut plan);
     plan
 }
 
@@ -175,7 +179,7 @@ impl OperatorStage<'_> {
             plan.disk = faults::disk(builder);
             plan.sampled.push(format!("disks that sync in at most {}", plan.disk.sync.max));
         }
-        add_random_faults(builder, plan, ppm);
+        add_random_faults(builder, plan, DURATION, ppm);
         if builder.rng.chance(2 * ppm) {
             faults::add_family(builder, plan, quick_restart, DURATION);
             plan.sampled.push("faults: quick restarts".into());

@@ -1,6 +1,7 @@
-//! What the operators of `ring-operations-swarm` do. Times are in milliseconds.
+//! What the operators of a ring do. Times are in milliseconds.
 
-use super::load::{DURATION, partition, stale_replicas};
+use super::features::stale_replicas;
+use super::load::{DURATION, partition};
 use super::operations::OperatorStage;
 use labrpc::sim::{DurationRange, SimDuration};
 use labrpc::{NodeId, settings};
@@ -142,7 +143,7 @@ fn backups(stage: &mut OperatorStage<'_>) {
         stage.add_operator(commands);
     }
     if stage.rng().chance(400_000) {
-        stale_replicas(&mut stage.builder.rng, stage.plan);
+        stale_replicas(stage.builder, stage.plan, DURATION);
     } else if stage.rng().chance(500_000) {
         add_family(stage.builder, stage.plan, partition, DURATION);
     } else {
@@ -331,7 +332,7 @@ fn replacements(stage: &mut OperatorStage<'_>) {
         need_two_copies(stage);
     }
     if stage.rng().chance(500_000) {
-        stale_replicas(&mut stage.builder.rng, stage.plan);
+        stale_replicas(stage.builder, stage.plan, DURATION);
     }
     let at = stage.rng().in_range(1_000..=2_400);
     let kind = stage.rng().below(5);

@@ -1,27 +1,31 @@
-//! The swarm in which operators run the procedures of a sharded cluster: under faults, two at once,
+//! The runs in which operators run the procedures of a sharded cluster: under faults, two at once,
 //! interrupted and repeated. Each seed tells one story.
 
 use super::transactions::add_transactions_across_shards;
 use crate::kv::load::{Load, Mix};
 use crate::raft::membership::enable_requirements;
+use crate::swarm::feature::{Aspect, Feature, Lab};
 use labrpc::sim::{DurationRange, SimDuration};
 use labrpc::{NodeId, Rng, settings};
-use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::builder::{PlanBuilder, size_between};
 use sim_model::kit::dsl::{ScriptSteps, idle_client, s};
-use sim_model::kit::small_limits::size_between;
-use sim_model::kit::{Scenario, faults};
+use sim_model::kit::faults;
 use sim_model::plan::{
     Action, Client, Engines, Fault, Knobs, KvOp, MessageClass, Op, Plan, RuleAction, Selector,
     Trigger, TriggerEvent,
 };
 use sim_model::{ClusterProcedure, Operator, OperatorCommand, Procedure};
 
-/// For a store that has the procedures. A `Plan` cannot hold these runs.
-pub(crate) const SCENARIOS: &[Scenario] = &[Scenario::swarm(
-    "operations-swarm",
-    "Operators move shards, change members, back up and watch under faults; each command does what it says.",
-    swarm,
-)];
+pub(crate) const FOCUS: Feature = Feature {
+    name: "cluster-operators",
+    about: "operators move shards, change members, back up and watch under faults",
+    labs: &[Lab::Shards],
+    needs: |it| it.has_extended_ops,
+    weight: 16,
+    excludes: &[Aspect::Cluster, Aspect::FreeSpace, Aspect::Operators],
+    install: |builder, plan, _| *plan = draw(builder),
+    ..Feature::FOCUS
+};
 
 const DURATION: SimDuration = SimDuration::secs(14);
 /// Each group has three voters and one spare.
@@ -46,7 +50,7 @@ const STORIES: [ClusterStory; 8] = [
     ("a group gets a new leader while others wait for its shards", new_source),
 ];
 
-fn swarm(builder: &mut PlanBuilder) -> Plan {
+fn draw(builder: &mut PlanBuilder) -> Plan {
     // One story more has no faults, because every operation of its clients must succeed.
     let story = STORIES.get(builder.seed as usize % (STORIES.len() + 1));
     let about = story.map_or("new servers get the number of a group that has left", |it| it.0);
@@ -80,9 +84,11 @@ fn swarm(builder: &mut PlanBuilder) -> Plan {
         reused_number(&mut stage);
         return plan;
     };
-    // A scan would find restored keys, whose writes are not in the history.
-    let mix = Mix { scan: 0, ..Mix::ALL };
-    add_transactions_across_shards(stage.builder, stage.plan, DURATION, mix);
+    if stage.rng().chance(600_000) {
+        // A scan would find restored keys, whose writes are not in the history.
+        let mix = Mix { scan: 0, ..Mix::ALL };
+        add_transactions_across_shards(stage.builder, stage.plan, DURATION, mix);
+    }
     stage.add_faults();
     tell(&mut stage);
     let mut rng = stage.builder.separate_rng("disaster");

@@ -2,21 +2,29 @@
 
 use crate::kv::load::{Load, Mix};
 use crate::kv::transaction_load::{TxnLoad, keys_beside};
+use crate::swarm::feature::{Feature, Lab};
 use labrpc::sim::SimDuration;
 use labrpc::{Rng, settings};
 use sim_model::PlannedCall;
-use sim_model::kit::builder::PlanBuilder;
-use sim_model::kit::small_limits::size_between;
+use sim_model::kit::builder::{PlanBuilder, size_between};
 use sim_model::plan::{ClientProtocol, KvOp, Op, Plan, PlannedCommand};
 
-/// The share of the seeds that have such clients, in parts per million.
-const SEEDS: u32 = 600_000;
-const OPS: u32 = 40;
+pub(crate) const FEATURE: Feature = Feature {
+    name: "spanning-transactions",
+    about: "further clients contend for a few keys with transactions across shards",
+    labs: &[Lab::Shards],
+    needs: |it| it.has_transactions_across_shards,
+    percent: 60,
+    install: |builder, plan, duration| {
+        add_transactions_across_shards(builder, plan, duration, Mix::ALL);
+    },
+    ..Feature::WORKLOAD
+};
+
 /// The operations of a wave follow each other without a pause.
 const WAVE: u32 = 5;
 
-/// For most seeds, adds clients that are active for about this long. The choices have their own
-/// random numbers, so all other choices of a seed stay the same.
+/// Adds clients that are active for about this long.
 pub(crate) fn add_transactions_across_shards(
     builder: &mut PlanBuilder,
     plan: &mut Plan,
@@ -24,24 +32,19 @@ pub(crate) fn add_transactions_across_shards(
     mix: Mix,
 ) {
     let mut rng = builder.separate_rng("transactions across shards");
-    if !builder.has_transactions_across_shards || !rng.chance(SEEDS) {
-        return;
-    }
+    let ops = 4 * duration.0.as_secs().min(10) as u32;
     // These keys are also those of the other clients.
     let keys = Vec::from_iter((0..rng.in_range(2..=4)).map(|nth| format!("k{nth}")));
     let expiring = *rng.pick(&[0, 0, 200_000, 600_000]);
-    let pause = SimDuration(duration.0 * 2 * WAVE / OPS);
+    let pause = SimDuration(duration.0 * 2 * WAVE / ops);
     let load = Load {
         keys: keys.len() as u64,
         mix,
         pause,
         wave: WAVE,
-        ..Load::of(rng.in_range(2..=3) as u32, OPS)
+        ..Load::of(rng.in_range(2..=3) as u32, ops)
     };
-    let own = builder.separate_rng("load across shards");
-    let outer = std::mem::replace(&mut builder.rng, own);
     let mut clients = load.clients(builder, plan.clients.len() + 1);
-    builder.rng = outer;
     for (client, number) in clients.iter_mut().zip(plan.clients.len() as u32 + 1..) {
         let via = *rng.pick(&[None, None, Some(ClientProtocol::Redis)]);
         let own = builder.separate_rng(&format!("transactions of client {number}"));
@@ -58,8 +61,6 @@ pub(crate) fn add_transactions_across_shards(
     if rng.chance(400_000) {
         plan.set(settings::STALLED_COORDINATORS.name, size_between(&mut rng, 10_000, 100_000));
     }
-    plan.sampled
-        .push(format!("clients with transactions across the shards of {} keys", keys.len()));
 }
 
 /// Commands in which one key depends on another.

@@ -4,13 +4,24 @@
 //! follower until some timeout. Here each command has the longest election timeout that the seed
 //! has drawn, before a system adapts it.
 
+use super::feature::{Aspect, Feature, Lab};
 use labrpc::Rng;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::plan::{Action, Plan, RuleAction, Selector, Step};
 
-pub(super) fn draw(builder: &mut PlanBuilder) -> Plan {
-    builder.is_focused = true;
+pub(super) const FOCUS: Feature = Feature {
+    name: "faulty-minority",
+    about: "a minority of followers is faulty, and each command must commit within an election timeout",
+    labs: &[Lab::Raft],
+    needs: |it| it.abilities.snapshots && it.abilities.efficient,
+    weight: 3,
+    excludes: &[Aspect::Cluster, Aspect::Limits, Aspect::RareDecisions],
+    install: |builder, plan, _| *plan = draw(builder),
+    ..Feature::FOCUS
+};
+
+fn draw(builder: &mut PlanBuilder) -> Plan {
     let servers = *builder.rng.pick(&[3, 3, 5]);
     let mut plan = builder.plan_with_sampled_knobs(servers);
     let rng = &mut builder.rng;

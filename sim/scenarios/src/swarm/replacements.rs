@@ -4,36 +4,36 @@
 //! In most of these situations, a server is cut off or down at the moment of the change.
 //! Independent random faults seldom cause that.
 
-use crate::raft::membership::enable_requirements;
+use super::feature::{Aspect, Feature};
 use labrpc::Rng;
 use labrpc::sim::SimDuration;
-use sim_model::kit::builder::PlanBuilder;
 use sim_model::plan::{Action, Fault, Plan, Selector};
 
 /// The file that names the owner of a disk. It is sealed, so a server refuses to start if one of
 /// its bits has changed.
 const IDENTITY: &str = "identity";
 
-/// Returns the random number generator for the membership changes in a plan; `None` if the plan
-/// gets no changes. `share` is the share of seeds with changes, in parts per million.
-///
-/// The generator is separate, so its draws do not affect the other choices of a seed.
-pub(crate) fn draw(builder: &PlanBuilder, share: u32) -> Option<Rng> {
-    let mut rng = builder.separate_rng("membership");
-    (builder.abilities.membership && rng.chance(share)).then_some(rng)
-}
+pub(super) const FEATURE: Feature = Feature {
+    name: "replacements",
+    about: "an administrator replaces servers, often while they are cut off or down",
+    needs: |it| it.abilities.membership,
+    percent: 20,
+    changes: &[Aspect::Faults, Aspect::Members],
+    excludes: &[Aspect::Members],
+    install: |builder, plan, duration| add(&mut builder.rng, plan, duration),
+    ..Feature::NEMESIS
+};
 
 /// Makes some servers of each group spares, and replaces servers of each group from time to time.
-pub(crate) fn add(mut rng: Rng, plan: &mut Plan, duration: SimDuration) {
+fn add(rng: &mut Rng, plan: &mut Plan, duration: SimDuration) {
+    plan.servers += u32::from(plan.groups > 1);
     let spares = if plan.servers > 4 { rng.in_range(1..=2) as u32 } else { 1 };
     let (servers, voters) = (plan.servers, plan.servers - spares);
     plan.voters = Some(voters);
-    enable_requirements(plan);
-    plan.final_phase.core = plan.default_core_servers();
     for group in 1..=plan.groups {
-        Replacements::of(group, voters, &mut rng, plan).add_all(duration);
+        Replacements::of(group, voters, rng, plan).add_all(duration);
     }
-    plan.sampled.push(format!("membership: {voters} of {servers} servers, then replacements"));
+    plan.sampled.push(format!("{voters} of {servers} servers vote at first"));
 }
 
 /// Adds the replacements in one group to a plan. Times are in microseconds from the start of the
@@ -58,7 +58,7 @@ impl<'a> Replacements<'a> {
 
     fn add_all(mut self, duration: SimDuration) {
         let end = duration.0.as_micros() as u64;
-        let mut at = self.rng.in_range(500_000..=4_000_000);
+        let mut at = self.rng.in_range(500_000..=2_500_000);
         while at < end {
             let over = match self.rng.below(6) {
                 0 => self.remove_leader(at),

@@ -4,11 +4,11 @@
 //! Here its clock is slow, which must not affect safety. The clients stop early, because further
 //! commands would free a follower that is stuck.
 
+use super::feature::{Aspect, Feature, Lab};
 use crate::raft::membership::enable_requirements;
 use labrpc::Rng;
 use labrpc::sim::{DurationRange, SimDuration};
-use sim_model::kit::builder::PlanBuilder;
-use sim_model::kit::small_limits::size_between;
+use sim_model::kit::builder::{PlanBuilder, size_between};
 use sim_model::plan::{Action, Client, Condition, OnTimeout, Op, Plan, RuleAction, Selector, Step};
 
 fn old() -> Selector {
@@ -19,8 +19,18 @@ fn straggler() -> Selector {
     Selector::bound("straggler")
 }
 
-pub(super) fn draw(builder: &mut PlanBuilder) -> Plan {
-    builder.is_focused = true;
+pub(super) const FOCUS: Feature = Feature {
+    name: "stragglers",
+    about: "late messages reach a follower, and a replaced leader with a slow clock",
+    labs: &[Lab::Raft],
+    needs: |it| it.abilities.snapshots,
+    weight: 12,
+    excludes: &[Aspect::Cluster, Aspect::Limits],
+    install: |builder, plan, _| *plan = draw(builder),
+    ..Feature::FOCUS
+};
+
+fn draw(builder: &mut PlanBuilder) -> Plan {
     let servers = *builder.rng.pick(&[3, 4, 5, 5]);
     let mut plan = builder.plan_with_sampled_knobs(servers);
     let (rng, abilities) = (&mut builder.rng, &builder.abilities);

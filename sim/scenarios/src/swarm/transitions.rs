@@ -4,6 +4,7 @@
 //! In a long run, that comes soon and hides the mistake. So these runs have few transitions, and
 //! end right after the last one. Their clusters are small, so that single servers matter.
 
+use super::feature::{Aspect, Feature, Lab};
 use crate::nemesis::{NemesisSteps, crash, it, other};
 use crate::raft::membership::enable_requirements;
 use labrpc::Rng;
@@ -12,8 +13,20 @@ use sim_model::kit::builder::PlanBuilder;
 use sim_model::kit::faults;
 use sim_model::plan::{Action, MessageClass, Plan, Selector, Trigger, TriggerEvent};
 
-pub(super) fn draw(builder: &mut PlanBuilder) -> Plan {
-    builder.is_focused = true;
+pub(super) const FOCUS: Feature = Feature {
+    name: "transitions",
+    about: "faults interrupt changes of the voters and transfers of snapshots, and the run ends at once",
+    labs: &[Lab::Raft],
+    needs: |it| {
+        it.abilities.membership && it.abilities.snapshots && it.sends(MessageClass::Install)
+    },
+    weight: 14,
+    excludes: &[Aspect::Cluster],
+    install: |builder, plan, _| *plan = draw(builder),
+    ..Feature::FOCUS
+};
+
+fn draw(builder: &mut PlanBuilder) -> Plan {
     let servers = builder.rng.in_range(3..=6) as u32;
     let mut plan = builder.plan_with_sampled_knobs(servers);
     let rng = &mut builder.rng;
@@ -76,7 +89,7 @@ fn add_transition(rng: &mut Rng, plan: &mut Plan, from: u64) -> u64 {
         plan.at(ms(from + 50), Action::Reconfigure { voters: voters(rng) });
     }
     let begin = from + rng.below(300);
-    let end = begin + sim_model::kit::small_limits::size_between(rng, 200, 3_200);
+    let end = begin + sim_model::kit::builder::size_between(rng, 200, 3_200);
     let mut actions = Vec::new();
     for nth in 0..rng.in_range(1..=2) {
         let victims =

@@ -1,11 +1,57 @@
 //! Lowers the limits of pages, pieces, batches and queues, so that the little data of a run crosses
 //! them.
 
-use crate::kit::builder::{FocusChoice, PlanBuilder};
-use crate::plan::{Engines, Plan};
-use labrpc::Rng;
+use super::feature::{Aspect, Feature};
 use labrpc::settings;
 use labrpc::sim::SimDuration;
+use sim_model::kit::builder::{PlanBuilder, size_between};
+use sim_model::plan::{Engines, Plan};
+
+pub(super) const FEATURES: &[Feature] = &[
+    Feature {
+        name: "small-limits",
+        about: "pages, batches and queues are so small that the data of a run fills them",
+        needs: |it| {
+            [OF_RAFT, OF_SERVICES, OF_SHARDS, OF_RINGS].iter().any(|rows| has_any(it, rows))
+        },
+        percent: 50,
+        changes: &[Aspect::Limits],
+        install: |builder, plan, _| lower(builder, plan),
+        ..Feature::FAULT
+    },
+    Feature {
+        name: "short-queues",
+        about: "links have a limited bandwidth, and drop what their queues cannot take",
+        needs: |it| it.supports(settings::LINK_QUEUE_BYTES.name),
+        percent: 25,
+        changes: &[Aspect::Limits],
+        install: |builder, plan, _| {
+            let rng = &mut builder.rng;
+            let rate = *plan.net.bandwidth.get_or_insert(size_between(rng, 250_000, 2_500_000));
+            plan.set(settings::LINK_QUEUE_BYTES.name, size_between(rng, 200, 16_000));
+            plan.sampled.push(format!("links of {rate} bytes/s"));
+        },
+        ..Feature::FAULT
+    },
+    RARE_DECISIONS,
+];
+
+pub(super) const RARE_DECISIONS: Feature = Feature {
+    name: "rare-decisions",
+    about: "about half of the decisions that are legal but rare become frequent",
+    needs: |it| has_any(it, OF_RARE_DECISIONS),
+    percent: 45,
+    changes: &[Aspect::RareDecisions],
+    install: |builder, plan, _| {
+        for &(name, least, most) in OF_RARE_DECISIONS {
+            // The settings of a focus take precedence.
+            if builder.rng.chance(500_000) && !plan.settings.contains_key(name) {
+                plan.set(name, size_between(&mut builder.rng, least, most));
+            }
+        }
+    },
+    ..Feature::FAULT
+};
 
 /// Settings, each with the least and the greatest value that a swarm draws.
 type LimitRanges = &'static [(&'static str, u64, u64)];
@@ -47,7 +93,7 @@ const OF_RINGS: LimitRanges = &[
 
 /// Limits that real nodes seldom reach, hashes that seldom collide, and the chances of decisions
 /// that are legal at any time.
-const RARE_DECISIONS: LimitRanges = &[
+const OF_RARE_DECISIONS: LimitRanges = &[
     (settings::TRANSFER_LOG_BYTES.name, 32, 500),
     (settings::ARCHIVE_SEGMENT_ENTRIES.name, 1, 8),
     (settings::LOG_PAGE_BYTES.name, 1, 500),
@@ -63,18 +109,13 @@ const RARE_DECISIONS: LimitRanges = &[
     (settings::REPEATED_REQUESTS.name, 100_000, 800_000),
 ];
 
-/// The seeds before this one keep the limits of real nodes.
-const FIRST_SEED: u64 = 7;
-
-/// Draws a size. Each power of two is about equally likely.
-pub fn size_between(rng: &mut Rng, least: u64, most: u64) -> u64 {
-    let from = least << rng.below(u64::from((most / least).ilog2()) + 1);
-    rng.in_range(from..=most.min(2 * from))
+fn has_any(builder: &PlanBuilder, ranges: LimitRanges) -> bool {
+    ranges.iter().any(|(name, ..)| builder.supports(name))
 }
 
 /// Lowers most limits. Some stay, because one small limit can keep data away from another. Call
 /// this function after the choice of the disk.
-pub fn lower(builder: &mut PlanBuilder, plan: &mut Plan) {
+pub(crate) fn lower(builder: &mut PlanBuilder, plan: &mut Plan) {
     let mut rng = builder.separate_rng("small limits");
     let parts = [
         (OF_RAFT, builder.ring.is_none()),
@@ -84,8 +125,7 @@ pub fn lower(builder: &mut PlanBuilder, plan: &mut Plan) {
         (OF_RINGS, builder.ring.is_some()),
     ];
     for &(name, least, most) in parts.iter().filter(|part| part.1).flat_map(|part| part.0) {
-        if rng.chance(if builder.is_focused { 900_000 } else { 700_000 }) && builder.supports(name)
-        {
+        if rng.chance(800_000) && builder.supports(name) {
             plan.set(name, size_between(&mut rng, least, most));
         }
     }
@@ -106,18 +146,8 @@ pub fn lower(builder: &mut PlanBuilder, plan: &mut Plan) {
     }
 }
 
-/// Makes about half of the rare decisions frequent, each independently of the others.
-pub fn make_rare_decisions_frequent(builder: &PlanBuilder, plan: &mut Plan) {
-    for &(name, least, most) in RARE_DECISIONS {
-        let mut rng = builder.separate_rng(name);
-        if rng.chance(500_000) && builder.supports(name) {
-            plan.set(name, size_between(&mut rng, least, most));
-        }
-    }
-}
-
 /// Most disk engines get a deep index and many segments. None may damage its file.
-pub fn vary_engine(builder: &PlanBuilder, plan: &mut Plan) {
+pub(crate) fn vary_engine(builder: &PlanBuilder, plan: &mut Plan) {
     let has_engines = plan.knobs.engines != Engines::Memory || builder.ring.is_some();
     if has_engines && builder.supports(settings::REPAIR_NEEDS_DAMAGE.name) {
         plan.set(settings::REPAIR_NEEDS_DAMAGE.name, 1);
@@ -130,25 +160,5 @@ pub fn vary_engine(builder: &PlanBuilder, plan: &mut Plan) {
         if has_engines && builder.supports(name) && rng.chance(850_000) {
             plan.set(name, size_between(&mut rng, least, most));
         }
-    }
-}
-
-/// For some seeds, gives small limits, narrow links or rare decisions to a plan that has all its
-/// other faults.
-pub fn add_to_some(builder: &mut PlanBuilder, plan: &mut Plan) {
-    if builder.seed < FIRST_SEED || builder.focus != FocusChoice::BySeed {
-        return;
-    }
-    let mut rng = builder.separate_rng("limits and links");
-    if rng.chance(500_000) {
-        lower(builder, plan);
-    }
-    if rng.chance(250_000) && builder.supports(settings::LINK_QUEUE_BYTES.name) {
-        let rate = *plan.net.bandwidth.get_or_insert(size_between(&mut rng, 250_000, 2_500_000));
-        plan.set(settings::LINK_QUEUE_BYTES.name, size_between(&mut rng, 200, 16_000));
-        plan.sampled.push(format!("links of {rate} bytes/s with short queues"));
-    }
-    if builder.separate_rng("rare decisions").chance(200_000) {
-        make_rare_decisions_frequent(builder, plan);
     }
 }
