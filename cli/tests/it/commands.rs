@@ -55,10 +55,12 @@ fn plan_file(name: &str, change: impl FnOnce(String) -> String) -> PathBuf {
 
 #[test]
 fn a_hunt_runs_the_swarm_and_stops_at_the_first_failure() {
-    let quiet = shardlab(&["hunt", "raft", "--seeds", "2", "--quiet"]);
+    let quiet = shardlab(&["hunt", "raft", "ring", "--seeds", "4", "--quiet"]);
     assert_eq!(quiet.code, 0, "{}", quiet.err);
-    assert!(quiet.out.starts_with("2 runs in each of 4 swarms\n"), "{}", quiet.out);
+    assert!(quiet.out.starts_with("4 runs in each of 2 swarms\n"), "{}", quiet.out);
     assert!(quiet.out.contains("0 of 8 runs failed"), "{}", quiet.out);
+    assert!(quiet.out.contains("\nfaults: ") && quiet.out.contains(" power failures, "));
+    assert!(!quiet.out.contains("skipped"), "{}", quiet.out);
     let in_no_time = shardlab(&["hunt", "--for", "0s", "--quiet"]);
     assert!(in_no_time.out.contains("0 runs in"), "{}", in_no_time.out);
     assert!(in_no_time.code == 3 && in_no_time.out.contains("nothing was tested"));
