@@ -48,7 +48,7 @@ fn each_plan_replays_and_has_a_control_and_a_hunt_is_deterministic() {
     }
     let known = "--known-from known.txt --known-for 3.4.23";
     let options = "--check-determinism --hang-after 900 --no-save --quiet";
-    let (code, said) = lab(&format!("run transition-swarm --seeds 41..42 {known} {options}"));
+    let (code, said) = lab(&format!("run transition-swarm --seeds 40..42 {known} {options}"));
     assert_eq!(code, Some(0), "{said}");
     assert!(said.contains("transition-swarm, seed 41): membership-change"), "{said}");
     // A sole voter crashes between storing a commit index and reporting it, which is harmless.

@@ -53,7 +53,7 @@ fn each_plan_replays_and_a_hunt_is_deterministic() {
     let options = "--known-for 1.1.2 --check-determinism --hang-after 900 --no-save --quiet";
     let (code, said) = lab(&format!("hunt --seeds 2 --known-from known.txt {options}"));
     assert_eq!(code, Some(0), "{said}");
-    assert!(said.contains("(first: hashicorp-kv kv-swarm, seed 0): monotonic"), "{said}");
+    assert!(said.contains("(first: hashicorp swarm, seed 0): *: gets the same snapshot"), "{said}");
     // verify-counts-nonvoters, verify-counts-old-replies and deposed-leader-replicates.
     for (seed, check) in [(45, "read-index"), (49, "read-index"), (56, "log-well-formed")] {
         let (_, said) = lab(&format!("replay straggler-swarm --seed {seed} --hang-after 900"));
