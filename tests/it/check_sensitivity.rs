@@ -64,6 +64,11 @@ const SECONDARY_CHECKS: &[SecondaryCheck] = &[
               that wastes entries",
     },
     SecondaryCheck {
+        check: "election-timeout",
+        detects: None,
+        reason: "only swarms have this check; they detect the bugs of the election timer with it",
+    },
+    SecondaryCheck {
         check: "members-in-use",
         detects: None,
         reason: "only the adapters of libraries report their members; it detects a bug of openraft",
@@ -170,11 +175,6 @@ const SECONDARY_CHECKS: &[SecondaryCheck] = &[
         check: "procedure-outcome",
         detects: None,
         reason: "the bugs of procedures have no scenario; the swarms with operators detect them",
-    },
-    SecondaryCheck {
-        check: "election-timeout",
-        detects: None,
-        reason: "only swarms have this check; they detect the bugs of the election timer with it",
     },
     SecondaryCheck {
         check: "watch-timely",

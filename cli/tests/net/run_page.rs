@@ -109,8 +109,11 @@ fn at_1000_random_events_of_20_runs_the_page_has_the_state_that_the_oracle_saw()
         shardlab::suites::all().iter().flat_map(|it| (1..=4).map(move |seed| (it, seed)))
     {
         let swarm = suite.scenarios.iter().find(|it| it.origin == Origin::Swarm).unwrap();
-        let record = Record::WithSamples(if suite.name == "ring" { 40 } else { 350 });
-        let report = run_plan(&suite.system, &suite.plan(swarm, seed, None), record);
+        let plan = suite.plan(swarm, seed, None);
+        // The runs differ in length, and each needs enough samples.
+        let length = run_plan(&suite.system, &plan, Record::Nothing).events;
+        let record = Record::WithSamples(1 + length / if suite.name == "ring" { 300 } else { 80 });
+        let report = run_plan(&suite.system, &plan, record);
         let (run, samples) = (report.timeline(), &report.recording.as_ref().unwrap().samples);
         fs::write(sandbox.root.join("run.html"), RunPage::of(&run).to_html()).unwrap();
         open(&browser, &sandbox, "run.html");
