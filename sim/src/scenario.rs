@@ -1,7 +1,7 @@
 //! Scenarios: functions from a seed to a plan.
 
 pub use sim_scenarios::{
-    ELECTION_TIMEOUT, Origin, PlanBuilder, Scenario, Suite, comparison, dsl, older_parts, ring,
+    ELECTION_TIMEOUT, Origin, PlanBuilder, Scenario, Suite, comparison, dsl, older_parts,
     unreliable_network,
 };
 
@@ -20,6 +20,11 @@ pub mod kv {
 pub mod shard {
     pub use sim_scenarios::shard::{MOVES_AT, one_move, throughput};
     pub use sim_scenarios::suites::{master, shards as kv};
+}
+
+/// Scenarios for a ring: a leaderless store in the style of Dynamo.
+pub mod ring {
+    pub use sim_scenarios::suites::ring as suite;
 }
 
 /// Scenarios that also draw from the seed which faults occur at all: see [`sim_scenarios::swarm`].

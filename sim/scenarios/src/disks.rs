@@ -5,11 +5,11 @@
 
 mod ring;
 
+use crate::feature::{Aspect, Feature, Lab};
 use crate::kv::load::Mix;
 use crate::kv::{get, put};
 use crate::shard::transactions::add_transactions_across_shards;
 use crate::shard::two_groups::{AssignSteps, G2, G3, READER, WRITER, key_of, two_groups};
-use crate::swarm::feature::{Aspect, Feature, Lab};
 use labrpc::sim::{DiskConditions, SimDuration};
 use labrpc::{Rng, settings};
 use sim_model::kit::bounds::BoundSteps;

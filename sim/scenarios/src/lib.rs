@@ -7,14 +7,16 @@
 pub mod comparison;
 mod digests;
 mod disks;
+mod feature;
 mod focus;
 pub mod kv;
 mod nemesis;
 mod older_parts;
 mod raft;
 mod replicas;
-pub mod ring;
+mod ring;
 pub mod shard;
+mod small_limits;
 pub mod suites;
 pub mod swarm;
 

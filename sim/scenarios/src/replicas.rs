@@ -3,11 +3,11 @@
 //!
 //! Each run ends with a quiet period, after which nothing may be left over.
 
+use crate::feature::{Aspect, Feature, Lab};
 use crate::kv::{get, put};
 use crate::nemesis::NemesisSteps;
 use crate::ring::story::ring_plan;
-use crate::swarm::feature::{Aspect, Feature, Lab};
-use crate::swarm::small_limits::lower;
+use crate::small_limits::lower;
 use labrpc::sim::{CrashTiming, DiskConditions, DurationRange, Effect, SimDuration};
 use labrpc::{Rng, settings};
 use sim_model::kit::bounds::BoundSteps;

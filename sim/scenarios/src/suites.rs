@@ -1,10 +1,9 @@
 //! Which scenarios each kind of system runs, in the order of its reports.
 
-pub use crate::ring::suite as ring;
-
-use crate::{digests, kv, raft, shard, swarm};
+use crate::{digests, kv, raft, ring, shard, swarm};
 use sim_model::kit::{Scenario, Suite};
-use sim_model::system::SystemUnderTest;
+use sim_model::system::ring::RingSystem;
+use sim_model::system::{System, SystemUnderTest};
 use std::sync::Arc;
 
 /// The suite of an implementation of Raft.
@@ -83,4 +82,10 @@ pub fn shards(system: Arc<dyn SystemUnderTest>) -> Suite {
         shard::efficiency::SCENARIOS,
     ];
     Suite::of(system, all.into_iter().flatten())
+}
+
+/// The suite of a ring.
+pub fn ring(system: Arc<dyn RingSystem>) -> Suite {
+    let all = [ring::UNDER_LOAD, swarm::RING_SWARMS, ring::TARGETED];
+    Suite::of(System::Ring(system), all.into_iter().flatten())
 }

@@ -8,8 +8,8 @@
 
 use super::lost_data::{ahead, behind, divide_group, victim};
 use super::rounds;
+use crate::feature::Feature;
 use crate::nemesis::{NemesisSteps, crash, frequent_snapshots, it};
-use crate::swarm::feature::Feature;
 use labrpc::Rng;
 use labrpc::settings;
 use labrpc::sim::{DurationRange, SimDuration};

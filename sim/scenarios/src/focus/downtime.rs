@@ -3,7 +3,7 @@
 //! Targets a store that serves such keys again, and one that lets a wrong clock expire them early.
 
 use super::activities::data_move;
-use crate::swarm::feature::{Feature, Lab};
+use crate::feature::{Feature, Lab};
 use labrpc::settings;
 use labrpc::sim::SimDuration;
 use sim_model::kit::bounds::BoundSteps;

@@ -3,8 +3,8 @@
 //!
 //! Targets a recovery that trusts what it reads, or that does not survive a failure of its own.
 
+use crate::feature::Feature;
 use crate::nemesis::{NemesisSteps, crash, frequent_snapshots, it};
-use crate::swarm::feature::Feature;
 use labrpc::settings;
 use labrpc::sim::{DiskConditions, DurationRange, SimDuration};
 use sim_model::kit::builder::PlanBuilder;

@@ -4,7 +4,7 @@
 
 use super::activities::{allow_replacements, rule_for_all};
 use super::rounds;
-use crate::swarm::feature::{Feature, Lab};
+use crate::feature::{Feature, Lab};
 use labrpc::sim::SimDuration;
 use sim_model::kit::bounds::BoundSteps;
 use sim_model::kit::builder::PlanBuilder;

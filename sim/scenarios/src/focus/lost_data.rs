@@ -7,8 +7,8 @@
 //! Targets the votes, campaigns and acknowledgements of such a server, and the refusal of its disk.
 
 use super::rounds;
+use crate::feature::{Feature, ON_RAFT};
 use crate::nemesis::crash;
-use crate::swarm::feature::{Feature, ON_RAFT};
 use labrpc::Rng;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::kit::bounds::BoundSteps;

@@ -20,7 +20,7 @@ mod slowness;
 mod stale_messages;
 mod steady_work;
 
-use crate::swarm::feature::Feature;
+use crate::feature::Feature;
 use labrpc::sim::SimDuration;
 
 pub(crate) const FOCUSES: &[Feature] = &[

@@ -4,7 +4,7 @@
 //! Targets messages without a limit, timers that ignore progress, and the loss of a burst's tail.
 
 use super::bulk::{add_client, make_data_travel, put};
-use crate::swarm::feature::{Feature, Lab};
+use crate::feature::{Feature, Lab};
 use labrpc::Rng;
 use labrpc::settings;
 use labrpc::sim::SimDuration;

@@ -5,8 +5,8 @@
 use super::activities::{
     allow_replacements, busy_client, data_move, replacement, rule_for_all, snapshots_in_chunks,
 };
+use crate::feature::{Aspect, Feature};
 use crate::nemesis::{NemesisSteps, crash, it, later, other, remove_rule};
-use crate::swarm::feature::{Aspect, Feature};
 use labrpc::sim::{DiskConditions, DurationRange, SimDuration};
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::plan::{Action, MessageClass, Plan, RuleAction, Selector, Trigger, TriggerEvent};

@@ -4,7 +4,7 @@
 //! Targets servers that forget an object too early. With more copies, anti-entropy hides the loss.
 
 use super::activities::data_move;
-use crate::swarm::feature::{Feature, Lab};
+use crate::feature::{Feature, Lab};
 use labrpc::sim::SimDuration;
 use sim_model::kit::bounds::BoundSteps;
 use sim_model::kit::dsl::idle_client;

@@ -4,9 +4,9 @@
 //! fewer of them again.
 
 use super::bulk::{add_steady_client, make_data_travel, put};
+use crate::feature::Feature;
 use crate::nemesis::frequent_snapshots;
-use crate::swarm::feature::Feature;
-use crate::swarm::small_limits;
+use crate::small_limits;
 use kvapi::{MAX_BATCH_BYTES, MAX_KEY, MAX_VALUE};
 use labrpc::Rng;
 use labrpc::settings;

@@ -3,7 +3,7 @@
 //!
 //! Targets fixed timeouts. Short delays hide them, because the cluster recovers when those end.
 
-use crate::swarm::feature::{Feature, Lab};
+use crate::feature::{Feature, Lab};
 use labrpc::settings;
 use labrpc::sim::{DiskConditions, DurationRange, NetConditions, SimDuration};
 use sim_model::kit::builder::PlanBuilder;

@@ -7,9 +7,9 @@
 use super::activities::{
     allow_replacements, busy_client, data_move, replacement, rule_for_all, snapshots_in_chunks,
 };
+use crate::feature::Feature;
 use crate::kv::load::{Load, Mix};
 use crate::nemesis::{crash, release, rule};
-use crate::swarm::feature::Feature;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::kit::bounds::BoundSteps;
 use sim_model::kit::builder::PlanBuilder;

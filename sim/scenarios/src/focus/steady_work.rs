@@ -4,7 +4,7 @@
 //! safety, and under heavy faults its failed operations are no surprise.
 
 use super::activities::data_move;
-use crate::swarm::feature::{Aspect, Feature, STORES};
+use crate::feature::{Aspect, Feature, STORES};
 use labrpc::sim::SimDuration;
 use sim_model::kit::bounds::BoundSteps;
 use sim_model::kit::dsl::ScriptSteps;

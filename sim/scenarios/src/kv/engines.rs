@@ -100,7 +100,7 @@ fn cluster_on_disk(builder: &mut PlanBuilder) -> Plan {
     plan.knobs.engines = Engines::Disk;
     plan.knobs.snapshot_bytes = Some(500);
     (plan.knobs.cache_bytes, plan.knobs.buffer_bytes, plan.knobs.chunk) = (16 << 10, 2_000, 256);
-    crate::swarm::small_limits::vary_engine(builder, &mut plan);
+    crate::small_limits::vary_engine(builder, &mut plan);
     plan
 }
 

@@ -1,7 +1,7 @@
 //! The rarer commands of Redis in the swarms: they replace a share of the transactions, and use
 //! the same keys.
 
-use crate::swarm::feature::{Aspect, Feature};
+use crate::feature::{Aspect, Feature};
 use labrpc::Rng;
 use sim_model::PlannedCall;
 use sim_model::history::MAX_KEY;

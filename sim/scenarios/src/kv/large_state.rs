@@ -3,8 +3,8 @@
 //! The few keys of the usual load fit into one page of an engine, and a follower receives them in
 //! one commit. So no fault could hit a snapshot of which only some rows are durable.
 
-use crate::swarm::feature::{Feature, STORES};
-use crate::swarm::settings::ENGINES;
+use crate::feature::{Feature, STORES};
+use crate::kv::settings::ENGINES;
 use labrpc::Rng;
 use labrpc::sim::SimDuration;
 use sim_model::plan::{Action, Client, Engines, Fault, KvOp, Op, Plan, Selector};

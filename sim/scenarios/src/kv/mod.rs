@@ -13,6 +13,7 @@ pub(crate) mod limits;
 pub(crate) mod load;
 pub(crate) mod node_knobs;
 pub(crate) mod pipeline_load;
+pub(crate) mod settings;
 pub(crate) mod targeted;
 pub(crate) mod transaction_load;
 pub(crate) mod transactions;

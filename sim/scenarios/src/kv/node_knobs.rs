@@ -1,7 +1,7 @@
 //! The combination of knobs that real nodes always have. Independent draws would almost never give
 //! all of them at once.
 
-use crate::swarm::feature::Feature;
+use crate::feature::Feature;
 use labrpc::Rng;
 use sim_model::plan::{Knobs, Plan, ReadMode};
 

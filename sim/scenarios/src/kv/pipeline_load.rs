@@ -2,7 +2,7 @@
 //! the same keys as the other clients.
 
 use super::transaction_load::{TxnLoad, key_of, keys_beside};
-use crate::swarm::feature::{Aspect, Feature};
+use crate::feature::{Aspect, Feature};
 use labrpc::Rng;
 use labrpc::sim::SimDuration;
 use sim_model::history::MAX_TTL_MILLIS;

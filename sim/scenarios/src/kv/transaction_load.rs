@@ -3,8 +3,8 @@
 //! A transaction uses the key `k` of the operation that it replaces, and the keys `{k}.text` and
 //! `{k}.count`, which are in the same shard. So transactions meet the other operations.
 
+use crate::feature::{Aspect, Feature, STORES};
 use crate::nemesis::NemesisSteps;
-use crate::swarm::feature::{Aspect, Feature, STORES};
 use labrpc::Rng;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::kit::builder::PlanBuilder;

@@ -9,7 +9,7 @@
 //! seed picks the effect, and which occurrence of it.
 
 use super::{NemesisSteps, frequent_snapshots};
-use crate::swarm::feature::Feature;
+use crate::feature::Feature;
 use labrpc::sim::{CrashTiming, DurationRange, Effect, SimDuration};
 use sim_model::plan::{Action, Selector};
 

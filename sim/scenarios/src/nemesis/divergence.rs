@@ -5,7 +5,7 @@
 //! outdated logs (§5.4.1).
 
 use super::{NemesisSteps, it};
-use crate::swarm::feature::Feature;
+use crate::feature::Feature;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::plan::{Action, Selector, TriggerEvent};
 

@@ -5,7 +5,7 @@
 //! twice.
 
 use super::{BEFORE_TIMEOUT, NOW, NemesisSteps, crash, it, other, release, remove_rule, rule};
-use crate::swarm::feature::Feature;
+use crate::feature::Feature;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::plan::{Action, RuleAction, Selector, TriggerEvent};
 use sim_model::system::MessageClass;

@@ -6,7 +6,7 @@
 //! early or never.
 
 use super::{AFTER_ELECTION, BEFORE_TIMEOUT, NOW, NemesisSteps, TWO_ROUND_TRIPS, crash, later};
-use crate::swarm::feature::{Feature, Lab};
+use crate::feature::{Feature, Lab};
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::plan::{Action, KvOp, Selector, TriggerEvent};
 

@@ -5,7 +5,7 @@
 //! the service's own snapshots (§7).
 
 use super::{NemesisSteps, frequent_snapshots, later, remove_rule, rule};
-use crate::swarm::feature::Feature;
+use crate::feature::Feature;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::plan::{Action, RuleAction, Selector};
 use sim_model::system::MessageClass;

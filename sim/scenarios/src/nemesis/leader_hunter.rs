@@ -4,7 +4,7 @@
 //! Targets promises that the leader makes to followers or clients before the data is durable.
 
 use super::{AFTER_ELECTION, BEFORE_TIMEOUT, NOW, NemesisSteps, TWO_ROUND_TRIPS, crash, it};
-use crate::swarm::feature::Feature;
+use crate::feature::Feature;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::plan::{Action, TriggerEvent};
 

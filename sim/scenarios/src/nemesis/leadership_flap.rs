@@ -5,7 +5,7 @@
 //! which request it answers.
 
 use super::{NOW, NemesisSteps, it, release, remove_rule, rule, transfer_leadership};
-use crate::swarm::feature::Feature;
+use crate::feature::Feature;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::plan::{Action, RuleAction, Selector, TriggerEvent};
 use sim_model::system::MessageClass;

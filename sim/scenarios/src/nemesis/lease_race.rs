@@ -9,7 +9,7 @@
 //! heartbeats too, and their promises would outlast such a lease.
 
 use super::{BEFORE_TIMEOUT, NOW, NemesisSteps, TWO_ROUND_TRIPS, crash, it, release, remove_rule};
-use crate::swarm::feature::{Aspect, Feature, STORES};
+use crate::feature::{Aspect, Feature, STORES};
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::plan::{Action, ReadMode, RuleAction, Selector, TriggerEvent};
 use sim_model::system::MessageClass;

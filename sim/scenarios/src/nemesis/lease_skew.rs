@@ -5,7 +5,7 @@
 //! 6.4.1).
 
 use super::{NOW, NemesisSteps, it, remove_rule, rule, transfer_leadership};
-use crate::swarm::feature::{Aspect, Feature, STORES};
+use crate::feature::{Aspect, Feature, STORES};
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::plan::{Action, ReadMode, RuleAction, Selector, TriggerEvent};
 use sim_model::system::MessageClass;

@@ -5,7 +5,7 @@
 //! receivers that acknowledge what they only have in memory.
 
 use super::{BEFORE_TIMEOUT, NOW, NemesisSteps, crash, frequent_snapshots, later, other};
-use crate::swarm::feature::Feature;
+use crate::feature::Feature;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::plan::MessageClass::{AppendReply, InstallReply, ServiceReply};
 use sim_model::plan::{Action, Selector, TriggerEvent};

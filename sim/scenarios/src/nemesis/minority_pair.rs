@@ -5,7 +5,7 @@
 //! Targets acknowledgements that are accepted in a later term than the one in which they were sent.
 
 use super::{NOW, NemesisSteps, it, release, remove_rule, rule, transfer_leadership};
-use crate::swarm::feature::Feature;
+use crate::feature::Feature;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::plan::{Action, RuleAction, Selector, TriggerEvent};
 use sim_model::system::MessageClass;

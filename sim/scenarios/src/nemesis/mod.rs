@@ -23,7 +23,7 @@ mod restarted_leader;
 mod snapshot_chunks;
 mod topologies;
 
-use crate::swarm::feature::Feature;
+use crate::feature::Feature;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::plan::{Action, Fault, Plan, RuleAction, Selector, Trigger, TriggerEvent};

@@ -4,7 +4,7 @@
 //! Targets replies that are sent before a majority has made the entry durable.
 
 use super::{NOW, NemesisSteps};
-use crate::swarm::feature::Feature;
+use crate::feature::Feature;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::plan::{Action, Selector, TriggerEvent};
 

@@ -4,7 +4,7 @@
 //! Targets work that only a new command or request triggers.
 
 use super::{NemesisSteps, later};
-use crate::swarm::feature::Feature;
+use crate::feature::Feature;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::plan::{Action, Selector};
 

@@ -8,7 +8,7 @@
 use super::{
     BEFORE_TIMEOUT, NOW, NemesisSteps, crash, it, release, remove_rule, rule, transfer_leadership,
 };
-use crate::swarm::feature::Feature;
+use crate::feature::Feature;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::plan::{Action, RuleAction, Selector, TriggerEvent};
 use sim_model::system::MessageClass;

@@ -6,7 +6,7 @@
 //! that continue at another offset than the follower expects (Figure 13, rules 1 to 4).
 
 use super::{NemesisSteps, frequent_snapshots, it, later, other, rule};
-use crate::swarm::feature::Feature;
+use crate::feature::Feature;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::plan::{Action, RuleAction, Selector, TriggerEvent};
 use sim_model::system::MessageClass;

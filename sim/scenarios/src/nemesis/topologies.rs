@@ -5,7 +5,7 @@
 //! act as leader.
 
 use super::{NemesisSteps, later};
-use crate::swarm::feature::Feature;
+use crate::feature::Feature;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::plan::{Action, Plan, Selector};
 

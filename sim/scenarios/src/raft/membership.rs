@@ -1,7 +1,7 @@
 //! Membership scenarios: failed servers are replaced, learners catch up, and leaders are removed.
 
 use super::chaos;
-use crate::swarm::feature::{Aspect, Feature, Lab};
+use crate::feature::{Aspect, Feature, Lab};
 use labrpc::sim::SimDuration;
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::kit::dsl::{ScriptSteps, s};

@@ -3,8 +3,8 @@
 use super::load::client;
 use super::losses::{damage_checkpoint, lose_disk, lose_member, restore_late, sample_storage};
 use super::story::ring_plan;
+use crate::feature::{Aspect, Feature, Lab};
 use crate::nemesis::{NemesisSteps, later};
-use crate::swarm::feature::{Aspect, Feature, Lab};
 use labrpc::sim::{DurationRange, SimDuration};
 use labrpc::{Rng, settings};
 use sim_model::kit::builder::PlanBuilder;

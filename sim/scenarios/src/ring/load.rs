@@ -12,7 +12,7 @@ use sim_model::system::ring::{RingKnobs, RingQuorums};
 /// The clients and the faults are active for this long.
 pub(super) const DURATION: SimDuration = SimDuration::secs(12);
 
-pub(super) const SCENARIOS: &[Scenario] = &[
+pub(crate) const SCENARIOS: &[Scenario] = &[
     Scenario::extended(
         "ring-basic",
         "Clients read and write many keys without faults; every operation succeeds.",

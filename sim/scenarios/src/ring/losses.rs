@@ -2,7 +2,7 @@
 //! and members that are lost for good.
 
 use super::features::in_first_half;
-use crate::swarm::small_limits::vary_engine;
+use crate::small_limits::vary_engine;
 use labrpc::Rng;
 use labrpc::settings;
 use labrpc::sim::SimDuration;

@@ -9,13 +9,5 @@ mod operator_stories;
 pub(crate) mod story;
 mod targeted;
 
-use sim_model::kit::Suite;
-use sim_model::system::System;
-use sim_model::system::ring::RingSystem;
-use std::sync::Arc;
-
-/// The suite of a ring.
-pub fn suite(system: Arc<dyn RingSystem>) -> Suite {
-    let all = [load::SCENARIOS, crate::swarm::RING_SWARMS, targeted::SCENARIOS];
-    Suite::of(System::Ring(system), all.into_iter().flatten())
-}
+pub(crate) use load::SCENARIOS as UNDER_LOAD;
+pub(crate) use targeted::SCENARIOS as TARGETED;

@@ -6,7 +6,7 @@ use super::load::DURATION;
 use super::losses::sample_storage;
 use super::operator_stories::STORIES;
 use super::story::ring_plan;
-use crate::swarm::feature::{Aspect, Feature, Lab};
+use crate::feature::{Aspect, Feature, Lab};
 use labrpc::sim::SimDuration;
 use labrpc::{NodeId, Rng, settings};
 use sim_model::kit::builder::{PlanBuilder, size_between};

@@ -21,7 +21,7 @@ const fn story(
     Scenario::of(Origin::Targeted, name, about, build)
 }
 
-pub(super) const SCENARIOS: &[Scenario] = &[
+pub(crate) const SCENARIOS: &[Scenario] = &[
     // Versions.
     story(
         "ring-siblings",

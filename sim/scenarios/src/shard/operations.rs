@@ -2,9 +2,9 @@
 //! interrupted and repeated. Each seed tells one story.
 
 use super::transactions::add_transactions_across_shards;
+use crate::feature::{Aspect, Feature, Lab};
 use crate::kv::load::{Load, Mix};
 use crate::raft::membership::enable_requirements;
-use crate::swarm::feature::{Aspect, Feature, Lab};
 use labrpc::sim::{DurationRange, SimDuration};
 use labrpc::{NodeId, Rng, settings};
 use sim_model::kit::builder::{PlanBuilder, size_between};

@@ -1,8 +1,8 @@
 //! Transactions across shards in the swarms: further clients that contend for a few keys.
 
+use crate::feature::{Feature, Lab};
 use crate::kv::load::{Load, Mix};
 use crate::kv::transaction_load::{TxnLoad, keys_beside};
-use crate::swarm::feature::{Feature, Lab};
 use labrpc::sim::SimDuration;
 use labrpc::{Rng, settings};
 use sim_model::PlannedCall;

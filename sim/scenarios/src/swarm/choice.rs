@@ -1,7 +1,7 @@
 //! Chooses the features of a run from its seed.
 
-use super::feature::{Aspect, Feature, Lab};
 use super::features;
+use crate::feature::{Aspect, Feature, Lab};
 use sim_model::kit::builder::PlanBuilder;
 
 /// The weight of the runs that have random faults instead of a focus.

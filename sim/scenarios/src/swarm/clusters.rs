@@ -1,6 +1,6 @@
 //! The usual servers, knobs and clients of each lab, to which a swarm adds its features.
 
-use super::feature::Lab;
+use crate::feature::Lab;
 use crate::kv::load::{Load, Mix};
 use labrpc::sim::SimDuration;
 use sim_model::kit::builder::PlanBuilder;

@@ -1,6 +1,6 @@
 //! The features that aim at nothing in particular: bad networks and disks, and random faults.
 
-use super::feature::Feature;
+use crate::feature::Feature;
 use crate::nemesis::NemesisSteps;
 use labrpc::settings;
 use labrpc::sim::{DiskConditions, DurationRange, NetConditions, SimDuration};

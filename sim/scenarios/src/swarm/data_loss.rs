@@ -3,7 +3,7 @@
 //! The runner skips each loss unless the other servers can spare the data. A second kind of loss
 //! could take the copies that made the first one safe, and so could a change of the members.
 
-use super::feature::{Aspect, Feature};
+use crate::feature::{Aspect, Feature};
 use labrpc::Rng;
 use labrpc::sim::SimDuration;
 use sim_model::kit::builder::PlanBuilder;

@@ -4,7 +4,7 @@
 //! follower until some timeout. Here each command has the longest election timeout that the seed
 //! has drawn, before a system adapts it.
 
-use super::feature::{Aspect, Feature, Lab};
+use crate::feature::{Aspect, Feature, Lab};
 use labrpc::Rng;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::kit::builder::PlanBuilder;

@@ -8,20 +8,19 @@ mod choice;
 mod clusters;
 mod conditions;
 mod data_loss;
-pub(crate) mod feature;
 mod minorities;
 mod replacements;
-pub(crate) mod settings;
-pub(crate) mod small_limits;
 mod stragglers;
 mod transitions;
 
-use crate::kv::{extended_load, large_state, node_knobs, pipeline_load, transaction_load};
+use crate::feature::{Aspect, Feature, Lab};
+use crate::kv::{
+    extended_load, large_state, node_knobs, pipeline_load, settings, transaction_load,
+};
 use crate::raft::membership::{self, enable_requirements};
-use crate::{disks, focus, nemesis, replicas, ring, shard};
+use crate::{disks, focus, nemesis, replicas, ring, shard, small_limits};
 use choice::Selection::{self, All, With};
 use choice::{Choice, choose};
-use feature::{Aspect, Feature, Lab};
 use labrpc::settings::TRIGGERS_FROM_MILLIS;
 use labrpc::sim::SimDuration;
 use sim_model::kit::builder::PlanBuilder;

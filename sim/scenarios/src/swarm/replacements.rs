@@ -4,7 +4,7 @@
 //! In most of these situations, a server is cut off or down at the moment of the change.
 //! Independent random faults seldom cause that.
 
-use super::feature::{Aspect, Feature};
+use crate::feature::{Aspect, Feature};
 use labrpc::Rng;
 use labrpc::sim::SimDuration;
 use sim_model::plan::{Action, Fault, Plan, Selector};

@@ -4,7 +4,7 @@
 //! Here its clock is slow, which must not affect safety. The clients stop early, because further
 //! commands would free a follower that is stuck.
 
-use super::feature::{Aspect, Feature, Lab};
+use crate::feature::{Aspect, Feature, Lab};
 use crate::raft::membership::enable_requirements;
 use labrpc::Rng;
 use labrpc::sim::{DurationRange, SimDuration};

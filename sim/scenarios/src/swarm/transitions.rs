@@ -4,7 +4,7 @@
 //! In a long run, that comes soon and hides the mistake. So these runs have few transitions, and
 //! end right after the last one. Their clusters are small, so that single servers matter.
 
-use super::feature::{Aspect, Feature, Lab};
+use crate::feature::{Aspect, Feature, Lab};
 use crate::nemesis::{NemesisSteps, crash, it, other};
 use crate::raft::membership::enable_requirements;
 use labrpc::Rng;

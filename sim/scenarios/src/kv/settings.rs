@@ -1,6 +1,6 @@
 //! The features that configure a service.
 
-use super::feature::{Aspect, Feature, Lab};
+use crate::feature::{Aspect, Feature, Lab};
 use labrpc::settings::{DISK_ROOM_LEFT, ROOM_MARGIN_BYTES};
 use labrpc::sim::SimDuration;
 use sim_model::kit::builder::size_between;
@@ -10,7 +10,7 @@ use std::time::Duration;
 
 /// A client loses its session while it pauses, because other clients evict the session. Without
 /// bursts, each client would lose its session every few operations.
-pub(super) const FEW_SESSIONS: Feature = Feature {
+pub(crate) const FEW_SESSIONS: Feature = Feature {
     name: "few-sessions",
     about: "the service keeps fewer sessions than there are clients, which work in bursts",
     labs: &[Lab::Store, Lab::Controller, Lab::Shards],
@@ -56,7 +56,7 @@ pub(crate) const ENGINES: Feature = Feature {
     ..Feature::WORKLOAD
 };
 
-pub(super) const RETAINED_LOG: Feature = Feature {
+pub(crate) const RETAINED_LOG: Feature = Feature {
     name: "retained-log",
     about: "leaders keep old entries, and archive them for a follower that catches up",
     needs: |it| it.has_extended_ops,
@@ -73,7 +73,7 @@ pub(super) const RETAINED_LOG: Feature = Feature {
 /// The free space that a server keeps, in bytes. It is large beside the data of a run.
 const MARGIN: u64 = 256 << 10;
 
-pub(super) const LITTLE_SPACE: Feature = Feature {
+pub(crate) const LITTLE_SPACE: Feature = Feature {
     name: "little-space",
     about: "servers watch their free space, and other programs take it in the end",
     needs: |it| it.has_extended_ops,
@@ -90,7 +90,7 @@ pub(super) const LITTLE_SPACE: Feature = Feature {
     ..Feature::WORKLOAD
 };
 
-pub(super) const BACKUPS: Feature = Feature {
+pub(crate) const BACKUPS: Feature = Feature {
     name: "backups",
     about: "an operator takes backups throughout the run",
     labs: &[Lab::Shards],

@@ -1,13 +1,13 @@
 //! Lowers the limits of pages, pieces, batches and queues, so that the little data of a run crosses
 //! them.
 
-use super::feature::{Aspect, Feature};
+use crate::feature::{Aspect, Feature};
 use labrpc::settings;
 use labrpc::sim::SimDuration;
 use sim_model::kit::builder::{PlanBuilder, size_between};
 use sim_model::plan::{Engines, Plan};
 
-pub(super) const FEATURES: &[Feature] = &[
+pub(crate) const FEATURES: &[Feature] = &[
     Feature {
         name: "small-limits",
         about: "pages, batches and queues are so small that the data of a run fills them",
@@ -36,7 +36,7 @@ pub(super) const FEATURES: &[Feature] = &[
     RARE_DECISIONS,
 ];
 
-pub(super) const RARE_DECISIONS: Feature = Feature {
+pub(crate) const RARE_DECISIONS: Feature = Feature {
     name: "rare-decisions",
     about: "about half of the decisions that are legal but rare become frequent",
     needs: |it| has_any(it, OF_RARE_DECISIONS),
