@@ -19,7 +19,7 @@ pub(crate) fn faults_text(faults: &BTreeMap<String, u64>) -> String {
         let count = *faults.get(*kind)?;
         Some(match (*kind, count) {
             ("process crash", 2..) => format!("{count} process crashes"),
-            ("disk errors", _) => format_count(count, "disk error"),
+            ("disk errors", _) => format_count(count, "failing disk"),
             ("cut link", _) => format_count(count, "partition"),
             ("disk damage", _) => format_count(count, "damaged disk"),
             _ => format_count(count, kind),
@@ -39,5 +39,5 @@ fn each_kind_of_fault_is_summed_up_and_named() {
     let of_run = |kinds: &[&str]| BTreeMap::from_iter(kinds.iter().map(|it| (it.to_string(), 1)));
     add_faults(&mut total, &of_run(&["lost message", "process crash", "disk errors"]));
     add_faults(&mut total, &of_run(&["lost message", "process crash"]));
-    assert_eq!(faults_text(&total), "faults: 2 process crashes, 1 disk error, 2 lost messages\n");
+    assert_eq!(faults_text(&total), "faults: 2 process crashes, 1 failing disk, 2 lost messages\n");
 }

@@ -82,7 +82,6 @@ impl RunCoverage {
                 self.strike(now, node, Strike::Pause);
             }
             Observed::Disk { node, act: DiskAct::Fail, .. } => {
-                self.count(now, node, Strike::DiskErrors);
                 self.strike(now, node, Strike::DiskErrors);
             }
             Observed::Executed { command } => self.executed(now, command),
@@ -213,13 +212,8 @@ impl RunCoverage {
         };
         for node in nodes.iter() {
             self.strike(now, node, strike);
-            match strike {
-                // The errors count when they occur.
-                Strike::DiskErrors => {}
-                // All links that are cut at once form one partition.
-                Strike::CutLink => self.count(now, NodeId(0), strike),
-                _ => self.count(now, node, strike),
-            }
+            // All links that are cut at once form one partition.
+            self.count(now, if strike == Strike::CutLink { NodeId(0) } else { node }, strike);
         }
     }
 
