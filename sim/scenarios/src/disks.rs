@@ -1,4 +1,4 @@
-//! The runs in which clients fill the disks of a store, and other programs take room too.
+//! The runs in which clients fill the disks of a store, and other programs take space too.
 //!
 //! Meanwhile servers crash and fall behind. Then all restart, and a steady client reads, deletes
 //! most keys and writes again. At last it deletes everything, and the files must shrink.
@@ -21,7 +21,7 @@ use sim_model::{ClusterProcedure, Operator, OperatorCommand, Procedure};
 /// For a key/value store that minds the room on its disks.
 pub(crate) const OF_STORE: Feature = Feature {
     name: "full-disks",
-    about: "clients and other programs fill the disks, and deletes make room again",
+    about: "clients and other programs fill the disks, and deletes free up space",
     labs: &[Lab::Store],
     needs: |it| it.has_extended_ops,
     weight: 3,
@@ -45,7 +45,7 @@ pub(crate) const OF_SHARDS: Feature = Feature {
 };
 pub(crate) const OF_RING: Feature = Feature {
     name: "full-ring",
-    about: "the disks of a ring fill, and deletes or a new server make room again",
+    about: "the disks of a ring fill, and deletes or a new server free up space",
     labs: &[Lab::Ring],
     needs: |it| it.supports(settings::RING_ENGINES.name),
     weight: 4,

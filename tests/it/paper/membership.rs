@@ -269,7 +269,8 @@ fn a_learner_campaigns_only_after_it_has_refused_a_candidate_and_then_hands_over
         let mut server = one_of(3).log(&[1]).start(bug);
         let mut change = append(1, (1, 1), &[1], 2);
         if let Message::AppendEntries(request) = &mut change {
-            let (voters, learners) = (vec![NodeId(2), NodeId(3)], vec![NodeId(1)]);
+            let voters = vec![NodeId(2), NodeId(3)];
+            let learners = vec![NodeId(1)];
             request.entries[0].payload = Payload::Membership(Membership { voters, learners });
         }
         server.receive(2, change);

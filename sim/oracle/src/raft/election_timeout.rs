@@ -6,8 +6,8 @@
 //! message from the leader.)
 //!
 //! Only plans with strict checks get this one, because other implementations have further rules.
-//! Ours have some too, so a server may stay a follower while it is no voter, while it waits for its
-//! disk, after it has lost data, and after a campaign that may have lengthened its timeout.
+//! Ours have some too, so a server may stay a follower while it is not a voter, while it waits for
+//! its disk, after it has lost data, and after a campaign that may have lengthened its timeout.
 
 use crate::ghost::ghost_state::HANDLED_WITHIN;
 use crate::ghost::{CheckResult, Fact, GhostState, Invariant, NodeMap};
@@ -193,7 +193,8 @@ impl Invariant for ElectionTimeout {
                 self.timer(packet.from).sent(known, (packet.from, wire), range.1)
             }
             Fact::Delivered { packet, wire: Some(wire) } => {
-                let (now, timer) = (known.stamp.at, self.timer(packet.to));
+                let now = known.stamp.at;
+                let timer = self.timer(packet.to);
                 let own = known.memory(packet.to).map(|memory| memory.term);
                 match *wire {
                     MessageSummary::Append { term, .. } | MessageSummary::Install { term, .. }

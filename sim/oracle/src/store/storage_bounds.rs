@@ -23,7 +23,7 @@ const PER_SHARD: u64 = 100;
 const DISK_FACTOR: u64 = 6;
 /// Room for entries that arrive while a snapshot is written.
 const DISK_SLACK: u64 = 10_000;
-/// A command of this many bytes gets room of its own, whether or not it ever adds to the state.
+/// A command of this many bytes raises the limit by itself, even if it never adds to the state.
 pub const LARGE_COMMAND: usize = 2_500;
 
 /// The shards of one group.

@@ -41,7 +41,8 @@ pub(crate) const ENGINES: Feature = Feature {
     needs: |it| it.abilities.engines,
     percent: 12,
     install: |builder, plan, _| {
-        let (rng, knobs) = (&mut builder.rng, &mut plan.knobs);
+        let rng = &mut builder.rng;
+        let knobs = &mut plan.knobs;
         knobs.engines = *rng.pick(&[Engines::Disk, Engines::Disk, Engines::Alternating]);
         // A commit to a file costs the simulator as much time as a hundred messages.
         knobs.snapshot_bytes = Some(*rng.pick(&[1_000, 4_000]));

@@ -134,7 +134,8 @@ pub(crate) fn usual_ring(builder: &mut PlanBuilder, length: SimDuration) -> Plan
 }
 
 pub(super) fn sample_clients(builder: &mut PlanBuilder, plan: &mut Plan, length: SimDuration) {
-    let (rng, abilities) = (&mut builder.rng, builder.ring_abilities);
+    let rng = &mut builder.rng;
+    let abilities = builder.ring_abilities;
     let prefix = if rng.chance(150_000) && abilities.last_writer_wins { LWW_PREFIX } else { "" };
     let count = *rng.pick(&[1, 2, 4, 16]);
     let first = rng.below(100);

@@ -25,7 +25,8 @@ pub(super) fn usual(lab: Lab, builder: &mut PlanBuilder, length: SimDuration) ->
         Lab::Shards => shards(builder, ops, length),
         Lab::Ring => return crate::ring::features::usual_ring(builder, length),
     };
-    let (servers, clients) = (plan.servers, plan.clients.len());
+    let servers = plan.servers;
+    let clients = plan.clients.len();
     let each = if plan.groups > 1 { " in each group" } else { "" };
     plan.sampled.insert(0, format!("{servers} servers{each}, {clients} clients for {length}"));
     plan
@@ -72,7 +73,8 @@ fn shards(builder: &mut PlanBuilder, ops: u32, length: SimDuration) -> Plan {
         let at = SimDuration::millis(builder.rng.below(length.0.as_millis() as u64 * 2 / 3));
         plan.invoke_at(at, KvOp::Join { groups: rest.to_vec() });
     }
-    let (groups, shards) = (groups.len(), plan.knobs.shards);
+    let groups = groups.len();
+    let shards = plan.knobs.shards;
     plan.sampled.push(format!("a controller and {groups} groups, {shards} shards"));
     add_store_clients(builder, &mut plan, ops);
     plan

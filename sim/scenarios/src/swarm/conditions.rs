@@ -31,7 +31,9 @@ pub(super) const DISKS: Feature = Feature {
     install: |builder, plan, _| {
         plan.disk = faults::disk(builder);
         let DiskConditions { write, sync, tear, .. } = plan.disk;
-        let (write, sync, torn) = (write.max, sync.max, tear / 10_000);
+        let write = write.max;
+        let sync = sync.max;
+        let torn = tear / 10_000;
         plan.sampled.push(format!("writes up to {write}, syncs up to {sync}, {torn} % torn"));
     },
     ..Feature::FAULT
@@ -88,7 +90,8 @@ pub(super) const SLOW_SERVICES: Feature = Feature {
 };
 
 fn slow_services(builder: &mut PlanBuilder, plan: &mut Plan, length: SimDuration) {
-    let (rng, ms) = (&mut builder.rng, SimDuration::millis);
+    let rng = &mut builder.rng;
+    let ms = SimDuration::millis;
     let mut at = rng.in_range(100..=3_000);
     while ms(at) < length {
         let victims = [Selector::Followers.any(1), Selector::All.any(1), Selector::Leader];

@@ -96,7 +96,9 @@ fn damage_logs(builder: &mut PlanBuilder, plan: &mut Plan, length: SimDuration) 
         then(0, Action::DisconnectFromServers(behind()));
         then(rng.in_range(0..=1_000_000), Action::Crash { who: victim.clone(), power: true });
         // The first bytes of a log are sealed, so the damage never looks like a torn write.
-        let (who, file, offset) = (victim.clone(), "log-".into(), rng.below(40));
+        let who = victim.clone();
+        let file = "log-".into();
+        let offset = rng.below(40);
         then(rng.in_range(0..=100_000), Action::Corrupt { who, file, offset, safely: true });
         then(0, Action::Connect(behind()));
         then(0, Action::DisconnectFromServers(ahead()));

@@ -113,7 +113,7 @@ pub(crate) const RING_SWARMS: &[Scenario] =
     &[Scenario::swarm("ring-swarm", ABOUT, |it| draw(Lab::Ring, All, it)).paced(4)];
 
 const DISKS: &str =
-    "Clients and other programs fill the disks; no server stops, and deletes make room again.";
+    "Clients and other programs fill the disks; no server stops, and deletes free up space.";
 const REPLICAS: &str =
     "Each seed strains one mechanism of a replica; it needs no repair, and nothing is left over.";
 const MIXED: &str = "Servers and clients often take decisions that are legal but rare.";
@@ -198,7 +198,7 @@ fn draw(lab: Lab, selection: Selection, builder: &mut PlanBuilder) -> Plan {
             plan.final_phase.core = plan.default_core_servers();
         }
     }
-    // The runner obeys the start of the triggers, whatever the system.
+    // The runner itself reads this setting, so it applies to every system.
     let is_known = |name| builder.supports(name) || name == TRIGGERS_FROM_MILLIS.name;
     SETTINGS.iter().filter(|it| !is_known(it.name)).for_each(|it| plan.unset(it.name));
     plan
