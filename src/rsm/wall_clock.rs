@@ -13,6 +13,8 @@ use std::time::Duration;
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// A reply that takes longer than this is lost.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(3);
+/// If a round of requests lasts for more microseconds than this, the node that asks was paused.
+const LONGEST_ROUND: u64 = 2 * RETRY_INTERVAL.as_micros() as u64;
 /// If two clocks differ by more microseconds than this, a third one is worth a short wait.
 const DISAGREEMENT: u64 = 100_000;
 
@@ -79,7 +81,9 @@ impl WallTime {
             clocks.insert(env.id(), WallTime { earliest: at.wall, latest: at.wall, at });
         }
         let mut next_round = env.sleep(Duration::ZERO);
+        let mut round_start = OwnTime::now(&env);
         let mut is_first_round = true;
+        let mut may_start_again = true;
         let mut has_waited = false;
         loop {
             if clocks.len() >= needed {
@@ -100,6 +104,14 @@ impl WallTime {
                     Either::Right(_) => None,
                 }
             };
+            // A reply that has waited through a pause of this node tells the time before the pause.
+            // An overloaded node is late in every round, so it starts again only once.
+            let now = OwnTime::now(&env);
+            if now.since(round_start).1 > LONGEST_ROUND && std::mem::take(&mut may_start_again) {
+                calls.clear();
+                is_first_round = true;
+                continue;
+            }
             match reply {
                 Some((server, ClockReply::Time(clock))) => _ = clocks.insert(server, clock),
                 Some((_, ClockReply::Unsupported)) => return None,
@@ -108,6 +120,7 @@ impl WallTime {
                     has_waited = clocks.len() >= needed;
                     let silent = servers.iter().filter(|server| !clocks.contains_key(*server));
                     calls.extend(silent.map(|server| ask_server(env.clone(), *server)));
+                    round_start = now;
                     next_round = env.sleep(RETRY_INTERVAL);
                 }
             }

@@ -3,6 +3,7 @@
 
 mod clerk;
 mod server;
+mod wall_clock;
 
 mod sum;
 mod sum_server;
