@@ -10,6 +10,7 @@ mod disks;
 mod feature;
 mod focus;
 pub mod kv;
+mod messages;
 mod nemesis;
 mod older_parts;
 mod raft;

@@ -5,6 +5,7 @@
 
 use crate::feature::{Aspect, Feature, Lab};
 use crate::kv::{get, put};
+use crate::messages::{Messages, sent};
 use crate::nemesis::NemesisSteps;
 use crate::ring::story::ring_plan;
 use crate::small_limits::lower;
@@ -15,7 +16,7 @@ use sim_model::kit::builder::{PlanBuilder, size_between};
 use sim_model::plan::{
     Action, Client, Engines, KvOp, Op, Plan, RuleAction, Selector, Step, TriggerEvent,
 };
-use sim_model::system::MessageClass::{self, AntiEntropy, Collection, ReadRepair, Replicate};
+use sim_model::system::MessageClass::{AntiEntropy, Collection, ReadRepair, Replicate};
 use sim_model::system::ring::RingKnobs;
 
 /// For a key/value store with the state engines.
@@ -251,10 +252,11 @@ fn delay_reads(builder: &mut PlanBuilder, plan: &mut Plan) {
     }
     let late = DurationRange::millis(*rng.pick(&[300, 600]), 900);
     let quickly = RuleAction::Delay(DurationRange::millis(1, 2));
-    add_rule(plan, (stale(), others()), &[Collection], (1_000_000, quickly));
-    add_rule(plan, (stale(), others()), &[], (1_000_000, RuleAction::Delay(late)));
-    add_rule(plan, (others(), stale()), &[Replicate], (500_000, RuleAction::Drop));
-    add_rule(plan, (others(), stale()), &[ReadRepair, AntiEntropy], (900_000, RuleAction::Drop));
+    add_rule(plan, sent(stale(), others()).of([Collection]).share(1_000_000), quickly);
+    add_rule(plan, sent(stale(), others()).share(1_000_000), RuleAction::Delay(late));
+    add_rule(plan, sent(others(), stale()).of([Replicate]).share(500_000), RuleAction::Drop);
+    let repairs = sent(others(), stale()).of([ReadRepair, AntiEntropy]);
+    add_rule(plan, repairs.share(900_000), RuleAction::Drop);
 }
 
 /// Some objects for one node are late: large writes, or the small ones that it misses and fetches.
@@ -263,12 +265,13 @@ fn delay_objects(builder: &mut PlanBuilder, plan: &mut Plan) {
     let late = RuleAction::Delay(DurationRange::millis(500, 2_500));
     if rng.chance(500_000) {
         add_turns(rng, plan, 5_000);
-        return add_rule(plan, (others(), stale()), &[Replicate], (400_000, late));
+        return add_rule(plan, sent(others(), stale()).of([Replicate]).share(400_000), late);
     }
     add_turns(rng, plan, 1);
     plan.set(settings::RING_OFFERED_KEYS.name, 1);
-    add_rule(plan, (others(), stale()), &[Replicate], (1_000_000, RuleAction::Drop));
-    add_rule(plan, (others(), stale()), &[AntiEntropy], (*rng.pick(&[200_000, 400_000]), late));
+    add_rule(plan, sent(others(), stale()).of([Replicate]).share(1_000_000), RuleAction::Drop);
+    let share = *rng.pick(&[200_000, 400_000]);
+    add_rule(plan, sent(others(), stale()).of([AntiEntropy]).share(share), late);
 }
 
 /// Two nodes miss large writes, so two fallbacks offer the same objects. The second offer reaches
@@ -310,17 +313,9 @@ fn add_turns(rng: &mut Rng, plan: &mut Plan, size: usize) {
     add_client(plan, Selector::s(2), (0..rng.in_range(6..=16)).flat_map(turn).collect());
 }
 
-/// A rule for a share of these messages, in parts per million. It lasts as long as the clients.
-fn add_rule(
-    plan: &mut Plan,
-    (from, to): (Selector, Selector),
-    classes: &[MessageClass],
-    (share, action): (u32, RuleAction),
-) {
+/// Adds a rule that lasts as long as the clients.
+fn add_rule(plan: &mut Plan, messages: Messages, action: RuleAction) {
     let name = format!("rule {}", plan.faults.len());
-    let classes = classes.into();
     plan.act(Action::RemoveRule(name.clone()));
-    let rule =
-        Action::Rule { name, from, to, classes, chance: Some(share), skip: 0, take: None, action };
-    plan.at(SimDuration::millis(500), rule);
+    plan.at(SimDuration::millis(500), messages.rule(name, action));
 }

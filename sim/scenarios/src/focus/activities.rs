@@ -4,9 +4,7 @@ use crate::nemesis::frequent_snapshots;
 use crate::raft::membership::enable_requirements;
 use labrpc::sim::SimDuration;
 use sim_model::kit::builder::PlanBuilder;
-use sim_model::plan::{
-    Action, Client, KvOp, MessageClass, Op, Plan, ReadMode, RuleAction, Selector,
-};
+use sim_model::plan::{Action, Client, KvOp, MessageClass, Op, Plan, ReadMode, Selector};
 
 /// Makes snapshots frequent, and longer than one chunk.
 pub(super) fn snapshots_in_chunks(builder: &mut PlanBuilder, plan: &mut Plan) {
@@ -84,15 +82,4 @@ pub(super) fn data_move(builder: &mut PlanBuilder, plan: &Plan) -> Option<Action
         return None;
     };
     Some(Action::Invoke { client: 1, op })
-}
-
-/// A rule for a share of all messages between these servers, in parts per million.
-pub(super) fn rule_for_all(
-    name: &str,
-    (from, to): (Selector, Selector),
-    share: u32,
-    action: RuleAction,
-) -> Action {
-    let (name, classes, chance) = (name.into(), Vec::new(), Some(share));
-    Action::Rule { name, from, to, classes, chance, skip: 0, take: None, action }
 }

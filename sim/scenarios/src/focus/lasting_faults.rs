@@ -2,14 +2,15 @@
 //!
 //! Targets mistakes that cost only progress. Faults that end by themselves hide them.
 
-use super::activities::{allow_replacements, rule_for_all};
+use super::activities::allow_replacements;
 use super::rounds;
 use crate::feature::{Feature, Lab};
+use crate::messages::sent;
 use labrpc::sim::SimDuration;
 use sim_model::kit::bounds::BoundSteps;
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::kit::dsl::ScriptSteps;
-use sim_model::plan::{Action, Plan, RuleAction, Selector};
+use sim_model::plan::{Action, Plan, Selector};
 use sim_model::system::Difference;
 
 pub(super) const FOCUS: Feature = Feature {
@@ -74,7 +75,7 @@ fn lose_minority(builder: &mut PlanBuilder, plan: &mut Plan) {
 fn change_members(builder: &mut PlanBuilder, plan: &mut Plan) {
     let healthy = || Selector::Members.and(faulty().not());
     // With lost replies, several entries commit at once.
-    plan.act(rule_for_all("lossy", (Selector::All, Selector::Leader), 600_000, RuleAction::Drop));
+    plan.act(sent(Selector::All, Selector::Leader).share(600_000).lose("lossy"));
     plan.reconfigure(Selector::Leader.not().any(*builder.rng.pick(&[3, 3, 4])));
     plan.sleep_millis(1_500).remove_rule("lossy").await_reconfigured();
     plan.agree_among(1, Selector::Members).bind("faulty", Selector::Members.any(1));

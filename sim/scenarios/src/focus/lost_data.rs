@@ -8,12 +8,13 @@
 
 use super::rounds;
 use crate::feature::{Feature, ON_RAFT};
+use crate::messages::sent;
 use crate::nemesis::crash;
 use labrpc::Rng;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::kit::bounds::BoundSteps;
 use sim_model::kit::builder::PlanBuilder;
-use sim_model::plan::{Action, Plan, RuleAction, Selector};
+use sim_model::plan::{Action, Plan, Selector};
 
 pub(super) const FOCUS: Feature = Feature {
     name: "lost-data",
@@ -83,16 +84,8 @@ fn lose_needed_entries(rng: &mut Rng, plan: &mut Plan) {
     let group = divide_group(rng, plan, Selector::Followers);
     plan.take_image(victim(), "recent");
     commit_and_crash(rng, plan);
-    plan.roll_back(victim(), "recent").act(Action::Rule {
-        name: "unheard".into(),
-        from: victim(),
-        to: ahead(),
-        classes: Vec::new(),
-        chance: None,
-        skip: *rng.pick(&[0, 1, 1, 2, 3]),
-        take: None,
-        action: RuleAction::Drop,
-    });
+    plan.roll_back(victim(), "recent")
+        .act(sent(victim(), ahead()).skip(*rng.pick(&[0, 1, 1, 2, 3])).lose("unheard"));
     // Long enough for several heartbeats.
     plan.restart(victim()).sleep_millis(400);
     if rng.chance(750_000) {

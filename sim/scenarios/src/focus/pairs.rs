@@ -3,9 +3,10 @@
 //! Targets mistakes that need two features at once. The marks count these pairs.
 
 use super::activities::{
-    allow_replacements, busy_client, data_move, replacement, rule_for_all, snapshots_in_chunks,
+    allow_replacements, busy_client, data_move, replacement, snapshots_in_chunks,
 };
 use crate::feature::{Aspect, Feature};
+use crate::messages::sent;
 use crate::nemesis::{NemesisSteps, crash, it, later, other, remove_rule};
 use labrpc::sim::{DiskConditions, DurationRange, SimDuration};
 use sim_model::kit::builder::PlanBuilder;
@@ -67,7 +68,7 @@ fn add_absences(builder: &mut PlanBuilder, plan: &mut Plan, duration: SimDuratio
         let back = builder.rng.in_range(500..=1_400);
         plan.at(after(100), Action::DisconnectFromServers(absent()));
         plan.at(after(back), Action::Heal);
-        plan.at(after(back), rule_for_all("slow", (absent(), Selector::All), 1_000_000, slowly));
+        plan.at(after(back), sent(absent(), Selector::All).share(1_000_000).rule("slow", slowly));
         plan.at(after(back + 500), remove_rule("slow"));
     }
 }
@@ -170,8 +171,9 @@ fn fault(builder: &mut PlanBuilder, plan: &Plan, kind: u64, who: Selector) -> Ve
     let disk = |conditions| Action::Disk { who: victims(), conditions };
     let failing = DiskConditions { write_error: 300_000, sync_error: 700_000, ..plan.disk.clone() };
     let name = format!("pair {}", plan.triggers.len() + plan.faults.len());
-    let links = builder.rng.pick(&[(victims(), Selector::All), (Selector::All, victims())]).clone();
-    let rule = |action| vec![rule_for_all(&name, links, 900_000, action), remove_rule(&name)];
+    let links =
+        builder.rng.pick(&[sent(victims(), Selector::All), sent(Selector::All, victims())]).clone();
+    let rule = |action| vec![links.share(900_000).rule(&name, action), remove_rule(&name)];
     let mut actions = match kind {
         0 | 1 => vec![crash(victims(), kind == 1), Action::Restart(victims())],
         2 => vec![Action::Pause(victims()), Action::Resume(victims())],

@@ -5,11 +5,12 @@
 //! Targets receivers that do not compare a term, a number, a version or a boot.
 
 use super::activities::{
-    allow_replacements, busy_client, data_move, replacement, rule_for_all, snapshots_in_chunks,
+    allow_replacements, busy_client, data_move, replacement, snapshots_in_chunks,
 };
 use crate::feature::Feature;
 use crate::kv::load::{Load, Mix};
-use crate::nemesis::{crash, release, rule};
+use crate::messages::{Messages, sent};
+use crate::nemesis::{crash, release};
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::kit::bounds::BoundSteps;
 use sim_model::kit::builder::PlanBuilder;
@@ -43,7 +44,7 @@ pub(super) const FOCUS: Feature = Feature {
         }
         if builder.rng.chance(500_000) {
             let much_later = RuleAction::Duplicate(DurationRange::millis(1_000, 8_000));
-            plan.act(rule_for_all("echo", (Selector::All, Selector::All), 300_000, much_later));
+            plan.act(sent(Selector::All, Selector::All).share(300_000).rule("echo", much_later));
         }
         plan.sleep_millis(1_000);
         for _ in 0..duration.0.as_secs() / 2 {
@@ -93,12 +94,7 @@ fn episode(builder: &mut PlanBuilder, plan: &mut Plan) {
         _ => _ = plan.crash(it()).sleep_millis(builder.rng.in_range(0..=700)).restart(it()),
     }
     plan.sleep_millis(builder.rng.in_range(0..=150));
-    plan.act(rule_for_all(
-        "fresh",
-        links,
-        *builder.rng.pick(&[600_000, 900_000]),
-        RuleAction::Hold,
-    ));
+    plan.act(links.share(*builder.rng.pick(&[600_000, 900_000])).hold("fresh"));
     plan.sleep_millis(builder.rng.in_range(50..=300)).act(release("stale"));
     plan.sleep_millis(5).release("fresh");
 }
@@ -106,7 +102,7 @@ fn episode(builder: &mut PlanBuilder, plan: &mut Plan) {
 /// The server gets the messages of its previous boot. What it counts from its start has the same
 /// numbers in both boots.
 fn repeat_boot(builder: &mut PlanBuilder, plan: &mut Plan) {
-    let hold = |name, share| rule_for_all(name, (Selector::All, it()), share, RuleAction::Hold);
+    let hold = |name: &str, share| sent(Selector::All, it()).share(share).hold(name);
     // Each release is one chance, so the messages are held in several lots.
     let lots = ["stale 1", "stale 2", "stale 3"];
     plan.crash(it()).restart(it());
@@ -125,22 +121,20 @@ fn repeat_transfer(builder: &mut PlanBuilder, plan: &mut Plan) {
     let skip = builder.rng.in_range(1..=2) as u32;
     // During the longer absence, the leader gives up the first snapshot.
     for (name, absence) in [("stale", 700), ("fresh", 2_500)] {
-        let (from, to, action) = (Selector::All, it(), RuleAction::Hold);
-        let (classes, chance, take) = (vec![MessageClass::Install], None, None);
         plan.crash(it()).sleep_millis(absence);
-        plan.act(Action::Rule { name: name.into(), from, to, classes, chance, skip, take, action });
+        plan.act(sent(Selector::All, it()).of([MessageClass::Install]).skip(skip).hold(name));
         plan.restart(it()).sleep_millis(300).remove_rule(name);
     }
     plan.act(release("stale")).sleep_millis(5).act(release("fresh")).sleep_millis(300);
 }
 
 /// Holds some messages for a while. Returns the senders and the receivers.
-fn hold(builder: &mut PlanBuilder, plan: &mut Plan) -> (Selector, Selector) {
+fn hold(builder: &mut PlanBuilder, plan: &mut Plan) -> Messages {
     let all = || Selector::All;
     let links = [(all(), it()), (all(), it()), (all(), it()), (it(), all()), (all(), all())];
-    let links = builder.rng.pick(&links).clone();
+    let links = builder.rng.pick(&links.map(|(from, to)| sent(from, to))).clone();
     let share = *builder.rng.pick(&[300_000, 500_000, 700_000]);
-    plan.act(rule_for_all("stale", links.clone(), share, RuleAction::Hold));
+    plan.act(links.clone().share(share).hold("stale"));
     plan.sleep_millis(builder.rng.in_range(200..=600));
     if builder.abilities.transfer && builder.rng.chance(300_000) {
         plan.act(Action::Transfer { to: it() }).sleep_millis(20).remove_rule("stale");
@@ -151,7 +145,7 @@ fn hold(builder: &mut PlanBuilder, plan: &mut Plan) -> (Selector, Selector) {
     }
     if plan.clients.iter().any(|client| client.is_kv()) && builder.rng.chance(300_000) {
         let class = *builder.rng.pick(&[MessageClass::ClientRequest, MessageClass::ClientReply]);
-        plan.act(rule("stale", class, all(), all(), RuleAction::Hold));
+        plan.act(sent(all(), all()).of([class]).hold("stale"));
         plan.sleep_millis(100).remove_rule("stale");
     }
     links

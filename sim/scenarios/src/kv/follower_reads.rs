@@ -3,11 +3,12 @@
 
 use super::targeted::cluster;
 use super::{idle_clients, put};
+use crate::messages::sent;
 use labrpc::sim::SimDuration;
 use sim_model::kit::Scenario;
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::kit::dsl::{SETTLE, ScriptSteps, controlled_cluster, s, servers};
-use sim_model::plan::{Action, Client, KvOp, Op, Plan, RuleAction, Selector};
+use sim_model::plan::{Action, Client, KvOp, Op, Plan, Selector};
 use sim_model::system::MessageClass;
 
 pub const SCENARIOS: &[Scenario] = &[
@@ -67,17 +68,7 @@ fn deposed_leader(builder: &mut PlanBuilder) -> Plan {
 /// held reply arrives while S3 waits for the index of the second read.
 fn late_index(builder: &mut PlanBuilder) -> Plan {
     let mut plan = cluster(builder, &[Selector::All, s(3)]);
-    let (name, classes) = ("first index".into(), vec![MessageClass::ReadIndexReply]);
-    plan.act(Action::Rule {
-        name,
-        from: s(1),
-        to: s(3),
-        classes,
-        chance: None,
-        skip: 0,
-        take: Some(1),
-        action: RuleAction::Hold,
-    });
+    plan.act(sent(s(1), s(3)).of([MessageClass::ReadIndexReply]).take(1).hold("first index"));
     plan.invoke(2, read(false));
     plan.await_completed(2, 1);
     plan.hold("entries", MessageClass::Append, s(1), s(3)).invoke(1, put("k", "new;"));

@@ -6,11 +6,12 @@
 
 use super::load::Load;
 use super::{get, idle_clients, put};
+use crate::messages::sent;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::kit::Scenario;
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::kit::dsl::{SETTLE, ScriptSteps, controlled_cluster, s, servers};
-use sim_model::plan::{Action, KvOp, Plan, ReadMode, RuleAction, Selector, Step};
+use sim_model::plan::{Action, KvOp, Plan, ReadMode, Selector, Step};
 use sim_model::system::MessageClass;
 
 pub const SCENARIOS: &[Scenario] = &[
@@ -112,18 +113,7 @@ pub(super) fn cluster(builder: &mut PlanBuilder, clients: &[Selector]) -> Plan {
 
 /// Drops the next reply of S1 to a client.
 pub(super) fn drop_next_reply(plan: &mut Plan) {
-    let (name, classes) = ("lost answer".into(), vec![MessageClass::ClientReply]);
-    let (from, to) = (s(1), Selector::All);
-    plan.act(Action::Rule {
-        name,
-        from,
-        to,
-        classes,
-        chance: None,
-        skip: 0,
-        take: Some(1),
-        action: RuleAction::Drop,
-    });
+    plan.act(sent(s(1), Selector::All).of([MessageClass::ClientReply]).take(1).lose("lost answer"));
 }
 
 fn lost_reply(builder: &mut PlanBuilder) -> Plan {
@@ -254,17 +244,7 @@ fn read_before_commit_index(builder: &mut PlanBuilder) -> Plan {
     plan.await_completed(1, 2);
     // S3 misses the first entry of the new leader and rejects its heartbeats for that reason. The
     // rejections confirm the leadership before any entry of the new term is committed.
-    let (name, classes) = ("first append".into(), vec![MessageClass::Append]);
-    plan.act(Action::Rule {
-        name,
-        from: s(2),
-        to: s(3),
-        classes,
-        chance: None,
-        skip: 0,
-        take: Some(1),
-        action: RuleAction::Drop,
-    });
+    plan.act(sent(s(2), s(3)).of([MessageClass::Append]).take(1).lose("first append"));
     plan.act(Action::ClockJump { who: s(2), by: SimDuration::secs(30) })
         .wait_leader(s(2))
         .invoke(2, get("k"));

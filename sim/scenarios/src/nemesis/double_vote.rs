@@ -4,10 +4,11 @@
 //! Targets votes and terms that are sent before they are durable (§5.2), and votes that are counted
 //! twice.
 
-use super::{BEFORE_TIMEOUT, NOW, NemesisSteps, crash, it, other, release, remove_rule, rule};
+use super::{BEFORE_TIMEOUT, NOW, NemesisSteps, crash, it, other, release, remove_rule};
 use crate::feature::Feature;
+use crate::messages::sent;
 use labrpc::sim::{DurationRange, SimDuration};
-use sim_model::plan::{Action, RuleAction, Selector, TriggerEvent};
+use sim_model::plan::{Action, Selector, TriggerEvent};
 use sim_model::system::MessageClass;
 
 pub(super) const NEMESIS: Feature = Feature {
@@ -29,13 +30,9 @@ pub(super) const NEMESIS: Feature = Feature {
             [
                 (
                     NOW,
-                    rule(
-                        "late votes",
-                        MessageClass::VoteRequest,
-                        it(),
-                        Selector::All.any(1),
-                        RuleAction::Hold,
-                    ),
+                    sent(it(), Selector::All.any(1))
+                        .of([MessageClass::VoteRequest])
+                        .hold("late votes"),
                 ),
                 (late, remove_rule("late votes")),
                 (NOW, release("late votes")),
@@ -55,8 +52,7 @@ pub(super) const NEMESIS: Feature = Feature {
                 SimDuration::millis(100),
                 SimDuration::millis(builder.rng.in_range(160..=350)),
             );
-            let old =
-                rule("old votes", MessageClass::VoteReply, Selector::All, it(), RuleAction::Hold);
+            let old = sent(Selector::All, it()).of([MessageClass::VoteReply]).hold("old votes");
             let then = [(NOW, old), (until, release("old votes")), (NOW, remove_rule("old votes"))];
             plan.whenever(TriggerEvent::Candidate, SimDuration::millis(350), 800_000, then);
         }

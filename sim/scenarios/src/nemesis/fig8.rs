@@ -5,10 +5,11 @@
 //! seldom reach this state, because several consecutive leaders must fail this way, and the server
 //! with the most divergent log must return first.
 
-use super::{BEFORE_TIMEOUT, NOW, NemesisSteps, TWO_ROUND_TRIPS, crash, it, remove_rule, rule};
+use super::{BEFORE_TIMEOUT, NOW, NemesisSteps, TWO_ROUND_TRIPS, crash, it, remove_rule};
 use crate::feature::Feature;
+use crate::messages::sent;
 use labrpc::sim::{DurationRange, SimDuration};
-use sim_model::plan::{Action, RuleAction, Selector, TriggerEvent};
+use sim_model::plan::{Action, Selector, TriggerEvent};
 use sim_model::system::MessageClass;
 
 pub(super) const NEMESIS: Feature = Feature {
@@ -27,7 +28,7 @@ pub(super) const NEMESIS: Feature = Feature {
             SimDuration::millis(builder.rng.in_range(0..=500)),
             builder.rng.in_range(500_000..=1_000_000) as u32,
             [
-                (NOW, rule("fig8", MessageClass::Append, it(), all_but_one, RuleAction::Drop)),
+                (NOW, sent(it(), all_but_one).of([MessageClass::Append]).lose("fig8")),
                 (
                     DurationRange::of(SimDuration::millis(3), SimDuration::millis(40)),
                     crash(it(), power),

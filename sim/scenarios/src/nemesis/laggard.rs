@@ -4,8 +4,9 @@
 //! Targets snapshots that are installed over newer state, twice, partially, or concurrently with
 //! the service's own snapshots (§7).
 
-use super::{NemesisSteps, frequent_snapshots, later, remove_rule, rule};
+use super::{NemesisSteps, frequent_snapshots, later, remove_rule};
 use crate::feature::Feature;
+use crate::messages::sent;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::plan::{Action, RuleAction, Selector};
 use sim_model::system::MessageClass;
@@ -58,13 +59,9 @@ pub(super) const NEMESIS: Feature = Feature {
             let back = later(leaves_at, SimDuration::millis(builder.rng.in_range(away)));
             plan.at(
                 back,
-                rule(
-                    &rule_name,
-                    class,
-                    Selector::All,
-                    laggard.clone(),
-                    RuleAction::Duplicate(late),
-                ),
+                sent(Selector::All, laggard.clone())
+                    .of([class])
+                    .rule(&rule_name, RuleAction::Duplicate(late)),
             );
             plan.at(back, if down { Action::Restart(laggard) } else { Action::Connect(laggard) });
             plan.at(later(back, SimDuration::millis(1_500)), remove_rule(&rule_name));

@@ -4,10 +4,11 @@
 //! Targets servers that accept a message without checking its term, or a reply without checking
 //! which request it answers.
 
-use super::{NOW, NemesisSteps, it, release, remove_rule, rule, transfer_leadership};
+use super::{NOW, NemesisSteps, it, release, remove_rule, transfer_leadership};
 use crate::feature::Feature;
+use crate::messages::sent;
 use labrpc::sim::{DurationRange, SimDuration};
-use sim_model::plan::{Action, RuleAction, Selector, TriggerEvent};
+use sim_model::plan::{Action, Selector, TriggerEvent};
 use sim_model::system::MessageClass;
 
 pub(super) const NEMESIS: Feature = Feature {
@@ -36,7 +37,7 @@ pub(super) const NEMESIS: Feature = Feature {
             SimDuration::millis(builder.rng.in_range(100..=2_000)),
             700_000,
             [
-                (soon, rule("old answers", class, from, to, RuleAction::Hold)),
+                (soon, sent(from, to).of([class]).hold("old answers")),
                 (DurationRange::millis(20, 200), remove_rule("old answers")),
                 (NOW, Action::DisconnectFromServers(it())),
                 (DurationRange::millis(400, 1_500), Action::Connect(it())),

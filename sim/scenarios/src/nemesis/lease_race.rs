@@ -10,8 +10,9 @@
 
 use super::{BEFORE_TIMEOUT, NOW, NemesisSteps, TWO_ROUND_TRIPS, crash, it, release, remove_rule};
 use crate::feature::{Aspect, Feature, STORES};
+use crate::messages::sent;
 use labrpc::sim::{DurationRange, SimDuration};
-use sim_model::plan::{Action, ReadMode, RuleAction, Selector, TriggerEvent};
+use sim_model::plan::{Action, ReadMode, Selector, TriggerEvent};
 use sim_model::system::MessageClass;
 
 /// The extreme clock rates that leases must tolerate, in parts per million.
@@ -89,16 +90,7 @@ fn restarted_voters(silence: SimDuration) -> Vec<(DurationRange, Action)> {
 /// The others vote for the successor without waiting.
 fn late_timeout_now(delay: DurationRange) -> Vec<(DurationRange, Action)> {
     let successor = || Selector::bound("successor");
-    let hold = Action::Rule {
-        name: "order".into(),
-        from: it(),
-        to: successor(),
-        classes: Vec::new(),
-        chance: None,
-        skip: 0,
-        take: None,
-        action: RuleAction::Hold,
-    };
+    let hold = sent(it(), successor()).hold("order");
     vec![
         (NOW, Action::Bind { name: "successor".into(), who: Selector::Followers.any(1) }),
         (NOW, hold),

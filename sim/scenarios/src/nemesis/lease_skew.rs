@@ -4,10 +4,11 @@
 //! Targets leases that start when a reply arrives, or that depend on synchronized clocks (thesis
 //! 6.4.1).
 
-use super::{NOW, NemesisSteps, it, remove_rule, rule, transfer_leadership};
+use super::{NOW, NemesisSteps, it, remove_rule, transfer_leadership};
 use crate::feature::{Aspect, Feature, STORES};
+use crate::messages::sent;
 use labrpc::sim::{DurationRange, SimDuration};
-use sim_model::plan::{Action, ReadMode, RuleAction, Selector, TriggerEvent};
+use sim_model::plan::{Action, ReadMode, Selector, TriggerEvent};
 use sim_model::system::MessageClass;
 
 /// Clock rates that leases must tolerate, in parts per million. The scenario `kv-reads-by-lease`
@@ -40,9 +41,8 @@ pub(super) const NEMESIS: Feature = Feature {
         // arrives then overlaps with the next leader's term.
         let late = DurationRange::of(part(50), part(builder.rng.in_range(60..=95)));
         // The old leader still receives replies, but no message that reveals the new leader.
-        let no_news = |class| {
-            rule(&format!("no news by {class:?}"), class, Selector::All, it(), RuleAction::Drop)
-        };
+        let no_news =
+            |class| sent(Selector::All, it()).of([class]).lose(format!("no news by {class:?}"));
         let news = |class| remove_rule(&format!("no news by {class:?}"));
         plan.whenever(
             TriggerEvent::Elected,
@@ -52,13 +52,7 @@ pub(super) const NEMESIS: Feature = Feature {
             [
                 (
                     DurationRange::millis(100, 600),
-                    rule(
-                        "late",
-                        MessageClass::AppendReply,
-                        Selector::All,
-                        it(),
-                        RuleAction::Delay(late),
-                    ),
+                    sent(Selector::All, it()).of([MessageClass::AppendReply]).delay("late", late),
                 ),
                 (DurationRange::millis(300, 700), Action::Cut { from: it(), to: Selector::All }),
                 (NOW, no_news(MessageClass::Append)),

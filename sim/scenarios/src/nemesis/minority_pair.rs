@@ -4,10 +4,11 @@
 //!
 //! Targets acknowledgements that are accepted in a later term than the one in which they were sent.
 
-use super::{NOW, NemesisSteps, it, release, remove_rule, rule, transfer_leadership};
+use super::{NOW, NemesisSteps, it, release, remove_rule, transfer_leadership};
 use crate::feature::Feature;
+use crate::messages::sent;
 use labrpc::sim::{DurationRange, SimDuration};
-use sim_model::plan::{Action, RuleAction, Selector, TriggerEvent};
+use sim_model::plan::{Action, Selector, TriggerEvent};
 use sim_model::system::MessageClass;
 
 pub(super) const NEMESIS: Feature = Feature {
@@ -29,16 +30,7 @@ pub(super) const NEMESIS: Feature = Feature {
                 Action::Bind { name: "companion".into(), who: companions },
             ),
             (NOW, Action::Partition(vec![it().or(companion())])),
-            (
-                NOW,
-                rule(
-                    "acknowledged",
-                    MessageClass::AppendReply,
-                    companion(),
-                    it(),
-                    RuleAction::Hold,
-                ),
-            ),
+            (NOW, sent(companion(), it()).of([MessageClass::AppendReply]).hold("acknowledged")),
             (DurationRange::millis(400, 1_500), remove_rule("acknowledged")),
             (NOW, Action::Pause(companion())),
             (NOW, Action::Heal),

@@ -26,8 +26,7 @@ mod topologies;
 use crate::feature::Feature;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::kit::builder::PlanBuilder;
-use sim_model::plan::{Action, Fault, Plan, RuleAction, Selector, Trigger, TriggerEvent};
-use sim_model::system::MessageClass;
+use sim_model::plan::{Action, Fault, Plan, Selector, Trigger, TriggerEvent};
 
 pub(crate) const NEMESES: &[Feature] = &[
     fig8::NEMESIS,
@@ -73,26 +72,6 @@ pub(crate) const AFTER_ELECTION: DurationRange = DurationRange::millis(300, 1_50
 
 pub(crate) fn crash(who: Selector, power: bool) -> Action {
     Action::Crash { who, power }
-}
-
-/// Adds a rule for messages of one class.
-pub(crate) fn rule(
-    name: &str,
-    class: MessageClass,
-    from: Selector,
-    to: Selector,
-    action: RuleAction,
-) -> Action {
-    Action::Rule {
-        name: name.into(),
-        from,
-        to,
-        classes: vec![class],
-        chance: None,
-        skip: 0,
-        take: None,
-        action,
-    }
 }
 
 pub(crate) fn remove_rule(name: &str) -> Action {

@@ -6,11 +6,12 @@
 //! 6.4), and request numbers.
 
 use super::{
-    BEFORE_TIMEOUT, NOW, NemesisSteps, crash, it, release, remove_rule, rule, transfer_leadership,
+    BEFORE_TIMEOUT, NOW, NemesisSteps, crash, it, release, remove_rule, transfer_leadership,
 };
 use crate::feature::Feature;
+use crate::messages::sent;
 use labrpc::sim::{DurationRange, SimDuration};
-use sim_model::plan::{Action, RuleAction, Selector, TriggerEvent};
+use sim_model::plan::{Action, Selector, TriggerEvent};
 use sim_model::system::MessageClass;
 
 pub(super) const NEMESIS: Feature = Feature {
@@ -28,10 +29,7 @@ pub(super) const NEMESIS: Feature = Feature {
             SimDuration::millis(builder.rng.in_range(300..=2_000)),
         );
         let then = [
-            (
-                long,
-                rule("sent before", MessageClass::Append, it(), Selector::All, RuleAction::Hold),
-            ),
+            (long, sent(it(), Selector::All).of([MessageClass::Append]).hold("sent before")),
             (DurationRange::millis(20, 200), remove_rule("sent before")),
             (NOW, crash(it(), false)),
             (BEFORE_TIMEOUT, Action::Restart(it())),

@@ -5,8 +5,9 @@
 //! Targets followers that combine chunks of different snapshots, attempts or leaders, and leaders
 //! that continue at another offset than the follower expects (Figure 13, rules 1 to 4).
 
-use super::{NemesisSteps, frequent_snapshots, it, later, other, rule};
+use super::{NemesisSteps, frequent_snapshots, it, later, other};
 use crate::feature::Feature;
+use crate::messages::sent;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::plan::{Action, RuleAction, Selector, TriggerEvent};
 use sim_model::system::MessageClass;
@@ -27,7 +28,8 @@ pub(super) const NEMESIS: Feature = Feature {
             SimDuration::millis(builder.rng.in_range(2_000..=6_000)),
         );
         let (all, chunks) = (Selector::All, MessageClass::Install);
-        let twice = rule("late chunks", chunks, all.clone(), all, RuleAction::Duplicate(late));
+        let twice =
+            sent(all.clone(), all).of([chunks]).rule("late chunks", RuleAction::Duplicate(late));
         plan.at(SimDuration::ZERO, twice);
         // A follower that returns after a while often needs a snapshot.
         for (nth, at) in

@@ -1,9 +1,10 @@
 //! Part 2C of the course: persistence and unreliable networks.
 
+use crate::messages::sent;
 use labrpc::sim::{DurationRange, LatencyTail, NetConditions, SimDuration};
 use sim_model::kit::Scenario;
 use sim_model::kit::builder::{ELECTION_TIMEOUT, PlanBuilder, unreliable_network};
-use sim_model::plan::{Action, Client, Op, Plan, RuleAction, Selector, Step};
+use sim_model::plan::{Action, Client, Op, Plan, Selector, Step};
 use sim_model::system::MessageClass;
 
 pub const SCENARIOS: &[Scenario] = &[
@@ -108,20 +109,12 @@ fn reorder_replies(builder: &PlanBuilder, plan: &mut Plan) {
     }
     // In a protocol of one-way messages, replies are recognized by their kind.
     plan.act(Action::Net(unreliable_network()));
-    plan.act(Action::Rule {
-        name: "late replies".into(),
-        from: Selector::All,
-        to: Selector::All,
-        classes: vec![
-            MessageClass::VoteReply,
-            MessageClass::AppendReply,
-            MessageClass::InstallReply,
-        ],
-        chance: Some(666_666),
-        skip: 0,
-        take: None,
-        action: RuleAction::Delay(late),
-    });
+    plan.act(
+        sent(Selector::All, Selector::All)
+            .of([MessageClass::VoteReply, MessageClass::AppendReply, MessageClass::InstallReply])
+            .share(666_666)
+            .delay("late replies", late),
+    );
 }
 
 /// The pauses of the course: mostly a few milliseconds, and in one of ten cases up to half an

@@ -1,6 +1,7 @@
 //! Extended scenarios: partial partitions, unusual cluster sizes, clocks, message delays, and
 //! leaders that are replaced.
 
+use crate::messages::sent;
 use labrpc::NodeId;
 use labrpc::sim::{DurationRange, LatencyTail, NetConditions, SimDuration};
 use sim_model::kit::builder::PlanBuilder;
@@ -8,7 +9,7 @@ use sim_model::kit::dsl::ScriptSteps;
 use sim_model::kit::faults::outages;
 use sim_model::kit::waivers::{Expectation, WaivableSteps};
 use sim_model::kit::{Requirement, Scenario};
-use sim_model::plan::{Action, Condition, FinalPhase, OnTimeout, Plan, RuleAction, Selector, Step};
+use sim_model::plan::{Action, Condition, FinalPhase, OnTimeout, Plan, Selector, Step};
 use sim_model::system::MessageClass;
 
 pub const SCENARIOS: &[Scenario] = &[
@@ -397,16 +398,12 @@ fn stale_reads(builder: &mut PlanBuilder) -> Plan {
 /// to confirm reads, may still be in flight.
 fn reelect_after_restart(builder: &mut PlanBuilder, plan: &mut Plan) {
     let again = Selector::bound("again");
-    plan.wait_leader(Selector::All).bind("again", Selector::Leader).act(Action::Rule {
-        name: "slow".into(),
-        from: again.clone(),
-        to: Selector::All,
-        classes: vec![MessageClass::Append],
-        chance: Some(300_000),
-        skip: 0,
-        take: None,
-        action: RuleAction::Delay(DurationRange::millis(200, 1_500)),
-    });
+    plan.wait_leader(Selector::All).bind("again", Selector::Leader).act(
+        sent(again.clone(), Selector::All)
+            .of([MessageClass::Append])
+            .share(300_000)
+            .delay("slow", DurationRange::millis(200, 1_500)),
+    );
     for _ in 0..3 {
         plan.act(Action::Read { from: again.clone() })
             .sleep(SimDuration::millis(builder.rng.in_range(1..=30)));

@@ -4,13 +4,14 @@ use super::load::client;
 use super::losses::{damage_checkpoint, lose_disk, lose_member, restore_late, sample_storage};
 use super::story::ring_plan;
 use crate::feature::{Aspect, Feature, Lab};
+use crate::messages::sent;
 use crate::nemesis::{NemesisSteps, later};
 use labrpc::sim::{DurationRange, SimDuration};
 use labrpc::{Rng, settings};
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::kit::dsl::{ScriptSteps, idle_client};
 use sim_model::kit::{FaultProfile, SystemShape, faults};
-use sim_model::plan::{Action, KvOp, Op, Plan, RuleAction, Selector};
+use sim_model::plan::{Action, KvOp, Op, Plan, Selector};
 use sim_model::system::MessageClass;
 use sim_model::system::ring::{LWW_PREFIX, RANGES, RingKnobs, RingQuorums};
 use std::collections::BTreeSet;
@@ -177,16 +178,10 @@ fn add_moves(builder: &mut PlanBuilder, plan: &mut Plan, length: SimDuration) {
 pub(super) fn stale_replicas(builder: &mut PlanBuilder, plan: &mut Plan, length: SimDuration) {
     use MessageClass::{AntiEntropy, Handoff, ReadRepair, Replicate};
     let rng = &mut builder.rng;
-    let action = Action::Rule {
-        name: "stale".into(),
-        from: Selector::All,
-        to: Selector::All.any(rng.in_range(1..=2) as u32),
-        classes: vec![Replicate, ReadRepair, Handoff, AntiEntropy],
-        chance: Some(*rng.pick(&[900_000, 1_000_000])),
-        skip: 0,
-        take: None,
-        action: RuleAction::Drop,
-    };
+    let action = sent(Selector::All, Selector::All.any(rng.in_range(1..=2) as u32))
+        .of([Replicate, ReadRepair, Handoff, AntiEntropy])
+        .share(*rng.pick(&[900_000, 1_000_000]))
+        .lose("stale");
     plan.at(SimDuration::micros(rng.below(length.0.as_micros() as u64 / 3)), action);
 }
 
@@ -239,22 +234,8 @@ pub(crate) fn add_random_faults(
 /// Some messages with objects take seconds, so that later writes and collections overtake them.
 fn late_objects(builder: &mut PlanBuilder) -> (Action, Option<Action>) {
     use MessageClass::{AntiEntropy, Collection, Handoff, ReadRepair, Replicate};
-    let action = Action::Rule {
-        name: "late".into(),
-        from: Selector::All,
-        to: Selector::All.any(2),
-        classes: vec![*builder.rng.pick(&[
-            Replicate,
-            Replicate,
-            ReadRepair,
-            Handoff,
-            AntiEntropy,
-            Collection,
-        ])],
-        chance: Some(500_000),
-        skip: 0,
-        take: None,
-        action: RuleAction::Delay(DurationRange::millis(100, 4_000)),
-    };
+    let classes = [Replicate, Replicate, ReadRepair, Handoff, AntiEntropy, Collection];
+    let objects = sent(Selector::All, Selector::All.any(2)).of([*builder.rng.pick(&classes)]);
+    let action = objects.share(500_000).delay("late", DurationRange::millis(100, 4_000));
     (action, Some(Action::RemoveRule("late".into())))
 }

@@ -3,11 +3,12 @@
 use super::features::stale_replicas;
 use super::load::{DURATION, partition};
 use super::operations::OperatorStage;
+use crate::messages::sent;
 use labrpc::sim::{DurationRange, SimDuration};
 use labrpc::{NodeId, settings};
 use sim_model::RingProcedure::{Backup, Join, Leave, Remove, Replace, Restore, Spread};
 use sim_model::kit::faults::{add_family, in_sequence};
-use sim_model::plan::{Action, Client, KvOp, Op, RuleAction, Selector};
+use sim_model::plan::{Action, Client, KvOp, Op, Selector};
 use sim_model::system::MessageClass::{self, AntiEntropy, Handoff, ReadRepair, Replicate};
 use sim_model::system::ring::RingQuorums;
 use sim_model::{MoveFailure, OperatorCommand, Procedure, RingProcedure};
@@ -239,20 +240,7 @@ fn choose_holders(stage: &mut OperatorStage<'_>) -> (String, [NodeId; 2]) {
 
 /// These servers take part in writes, but no background work brings their objects to others.
 fn withhold_objects(servers: &[NodeId]) -> Action {
-    lose_all("withheld", selector(servers), &[ReadRepair, Handoff, AntiEntropy])
-}
-
-fn lose_all(name: &str, from: Selector, classes: &[MessageClass]) -> Action {
-    Action::Rule {
-        name: name.into(),
-        from,
-        to: Selector::All,
-        classes: classes.into(),
-        chance: None,
-        skip: 0,
-        take: None,
-        action: RuleAction::Drop,
-    }
+    sent(selector(servers), Selector::All).of([ReadRepair, Handoff, AntiEntropy]).lose("withheld")
 }
 
 /// Few keys fit into a handoff, and nothing else brings a key to its new home. Each read asks only
@@ -276,19 +264,20 @@ fn slow_move(stage: &mut OperatorStage<'_>) {
     let span = stage.rng().in_range(2_500..=4_500);
     let one = Selector::Server(late);
     let others = Selector::Server(late).not();
+    let repairs = sent(Selector::All, Selector::All).of([ReadRepair, AntiEntropy]);
     let mut then = in_sequence(&mut stage.plan.faults);
-    then(at * 1_000, lose_all("no repairs", Selector::All, &[ReadRepair, AntiEntropy]));
+    then(at * 1_000, repairs.lose("no repairs"));
     let runs = if kind < 2 {
         // The new home is away so long that it counts as dead.
-        then(0, lose_all("held", Selector::All, &[Handoff]));
+        then(0, sent(Selector::All, Selector::All).of([Handoff]).lose("held"));
         then(900_000, Action::DisconnectFromServers(Selector::Server(spare)));
         then(0, Action::RemoveRule("held".into()));
         then(span * 1_000, Action::Heal);
         vec![join(16)]
     } else {
         // All members but one have sent their keys when the move changes. Then they are slow.
-        then(0, lose_all("held", one, &[Handoff]));
-        then(2_000_000, lose_all("slow", others, &[Handoff]));
+        then(0, sent(one, Selector::All).of([Handoff]).lose("held"));
+        then(2_000_000, sent(others, Selector::All).of([Handoff]).lose("slow"));
         then(500_000, Action::RemoveRule("held".into()));
         then(span * 1_000, Action::RemoveRule("slow".into()));
         let removal = Remove { servers: vec![leaving], accept_loss: true };
@@ -315,7 +304,7 @@ fn silent_at_the_end(stage: &mut OperatorStage<'_>) {
     let who = Selector::Server(silent);
     let span = stage.rng().in_range(3_000..=6_000);
     let mut then = in_sequence(&mut stage.plan.faults);
-    then(at * 1_000, lose_all("held", Selector::Server(sender), &[Handoff]));
+    then(at * 1_000, sent(Selector::Server(sender), Selector::All).of([Handoff]).lose("held"));
     then(2_500_000, Action::Pause(who.clone()));
     then(0, Action::RemoveRule("held".into()));
     then(span * 1_000, Action::Resume(who));
@@ -412,16 +401,9 @@ fn isolated_zone(stage: &mut OperatorStage<'_>) {
     }
     if stage.rng().chance(600_000) {
         // The fallbacks get the request for a page long after the homes have answered it.
-        let action = Action::Rule {
-            name: "slow requests".into(),
-            from: Selector::All,
-            to: selector(&zone),
-            classes: vec![MessageClass::ClientRequest],
-            chance: None,
-            skip: 0,
-            take: None,
-            action: RuleAction::Delay(DurationRange::millis(700, 1_000)),
-        };
+        let action = sent(Selector::All, selector(&zone))
+            .of([MessageClass::ClientRequest])
+            .delay("slow requests", DurationRange::millis(700, 1_000));
         in_sequence(&mut stage.plan.faults)((from + span - 1_000) * 1_000, action);
     }
     stage.add_faults(60_000);
@@ -470,7 +452,8 @@ fn disaster(stage: &mut OperatorStage<'_>) {
         let rule = "no copies";
         let span = stage.rng().in_range(1_200..=3_000);
         let mut then = in_sequence(&mut stage.plan.faults);
-        then(at * 1_000, lose_all(rule, Selector::All, &[Replicate, Handoff, AntiEntropy]));
+        let copies = sent(Selector::All, Selector::All).of([Replicate, Handoff, AntiEntropy]);
+        then(at * 1_000, copies.lose(rule));
         then(span * 1_000, Action::RemoveRule(rule.into()));
     }
     stage.add_faults(120_000);

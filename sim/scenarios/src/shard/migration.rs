@@ -4,6 +4,7 @@
 use super::store::{FIRST_GROUP, G2, G3, KEYS, Storm, sharded_cluster};
 use super::two_groups::AssignSteps;
 use super::{AdministratorSteps, QUERY_LATEST, join, move_shard, two_groups};
+use crate::messages::sent;
 use labrpc::sim::{CrashTiming, DurationRange, Effect, SimDuration};
 use sim_model::kit::bounds::BoundSteps;
 use sim_model::kit::builder::{ELECTION_TIMEOUT, PlanBuilder};
@@ -50,21 +51,6 @@ pub const SCENARIOS: &[Scenario] = &[
     .requires(&[Requirement::Engines]),
 ];
 
-/// Adds a rule for messages between groups. `chance` is in parts per million. `skip_take`: the
-/// number of messages to ignore first, and the maximum number to act on after that.
-fn between_groups(
-    plan: &mut Plan,
-    name: &str,
-    classes: Vec<MessageClass>,
-    chance: u32,
-    skip_take: Option<(u32, u32)>,
-    action: RuleAction,
-) {
-    let (from, to, chance) = (Selector::All, Selector::All, Some(chance));
-    let (skip, take) = skip_take.map_or((0, None), |(skip, take)| (skip, Some(take)));
-    plan.act(Action::Rule { name: name.into(), from, to, classes, chance, skip, take, action });
-}
-
 /// Message delays. Some are shorter than the lifetime of one configuration, others longer than that
 /// of several.
 const LATE: DurationRange =
@@ -79,8 +65,9 @@ fn late(builder: &mut PlanBuilder) -> Plan {
     let classes = vec![MessageClass::ServiceRequest, MessageClass::ServiceReply];
     // If every message were late, no shard would ever move. So only some messages are late, and the
     // others arrive twice, the second time late.
-    between_groups(&mut plan, "late", classes.clone(), 300_000, None, RuleAction::Delay(LATE));
-    between_groups(&mut plan, "twice", classes, 1_000_000, None, RuleAction::Duplicate(LATE));
+    let messages = sent(Selector::All, Selector::All).of(classes);
+    plan.act(messages.clone().share(300_000).delay("late", LATE));
+    plan.act(messages.share(1_000_000).rule("twice", RuleAction::Duplicate(LATE)));
     plan.script.extend(script);
     plan
 }
@@ -104,8 +91,9 @@ fn there_and_back(builder: &mut PlanBuilder) -> Plan {
             .sleep(ELECTION_TIMEOUT);
         // Skipping the first messages can shift the fault to the end of a migration: the last chunk
         // or the deletion. The rule lets later retries pass, so the shards still move.
-        let skip_take = (builder.rng.below(5) as u32, builder.rng.in_range(1..=4) as u32);
-        between_groups(&mut plan, &name, vec![class], 1_000_000, Some(skip_take), RuleAction::Hold);
+        let messages = sent(Selector::All, Selector::All).of([class]).share(1_000_000);
+        let messages = messages.skip(builder.rng.below(5) as u32);
+        plan.act(messages.take(builder.rng.in_range(1..=4) as u32).hold(&name));
         let back = builder.rng.in_range(0..=2);
         for nth in 0..3 {
             let to = if nth % 2 == 0 { other } else { one };

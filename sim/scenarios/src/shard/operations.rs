@@ -4,6 +4,7 @@
 use super::transactions::add_transactions_across_shards;
 use crate::feature::{Aspect, Feature, Lab};
 use crate::kv::load::{Load, Mix};
+use crate::messages::sent;
 use crate::raft::membership::enable_requirements;
 use labrpc::sim::{DurationRange, SimDuration};
 use labrpc::{NodeId, Rng, settings};
@@ -11,8 +12,8 @@ use sim_model::kit::builder::{PlanBuilder, size_between};
 use sim_model::kit::dsl::{ScriptSteps, idle_client, s};
 use sim_model::kit::faults;
 use sim_model::plan::{
-    Action, Client, Engines, Fault, Knobs, KvOp, MessageClass, Op, Plan, RuleAction, Selector,
-    Trigger, TriggerEvent,
+    Action, Client, Engines, Fault, Knobs, KvOp, MessageClass, Op, Plan, Selector, Trigger,
+    TriggerEvent,
 };
 use sim_model::{ClusterProcedure, Operator, OperatorCommand, Procedure};
 
@@ -178,11 +179,8 @@ fn new_source(stage: &mut ClusterStage<'_>) {
 
 /// The requests of these servers reach the controller, but no other group.
 fn lose_service_requests(name: &str, from: Selector) -> Action {
-    let name = name.into();
-    let to = Selector::All.and(Selector::Group(1).not());
-    let classes = vec![MessageClass::ServiceRequest];
-    let action = RuleAction::Drop;
-    Action::Rule { name, from, to, classes, chance: None, skip: 0, take: None, action }
+    let groups = Selector::All.and(Selector::Group(1).not());
+    sent(from, groups).of([MessageClass::ServiceRequest]).lose(name)
 }
 
 fn watchers(stage: &mut ClusterStage<'_>) {

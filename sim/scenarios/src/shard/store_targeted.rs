@@ -6,6 +6,7 @@
 use super::store::{G2, G3, KEYS};
 use super::{AdministratorSteps, QUERY_LATEST, join, leave, move_shard};
 use crate::kv::load::{Load, Mix};
+use crate::messages::sent;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::kit::builder::{ELECTION_TIMEOUT, PlanBuilder};
 use sim_model::kit::dsl::idle_client;
@@ -211,24 +212,8 @@ fn write_after_configuration(builder: &mut PlanBuilder) -> Plan {
 fn back_again(builder: &mut PlanBuilder) -> Plan {
     let mut plan = filled_cluster(builder, 2);
     plan.administer([join(&[G3])]).sleep(ELECTION_TIMEOUT);
-    let (name, action) = (
-        "twice".into(),
-        RuleAction::Duplicate(DurationRange::of(
-            SimDuration::millis(2_500),
-            SimDuration::millis(3_000),
-        )),
-    );
-    let (from, to) = (Selector::Group(G3), Selector::Group(G2));
-    plan.act(Action::Rule {
-        name,
-        from,
-        to,
-        classes: Vec::new(),
-        chance: None,
-        skip: 0,
-        take: None,
-        action,
-    });
+    let again = RuleAction::Duplicate(DurationRange::millis(2_500, 3_000));
+    plan.act(sent(Selector::Group(G3), Selector::Group(G2)).rule("twice", again));
     plan.administer((0..10).map(|shard| move_shard(shard, G3)))
         .sleep(SimDuration::secs(1))
         .remove_rule("twice");

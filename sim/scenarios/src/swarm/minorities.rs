@@ -5,10 +5,11 @@
 //! has drawn, before a system adapts it.
 
 use crate::feature::{Aspect, Feature, Lab};
+use crate::messages::sent;
 use labrpc::Rng;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::kit::builder::PlanBuilder;
-use sim_model::plan::{Action, Plan, RuleAction, Selector, Step};
+use sim_model::plan::{Action, Plan, Selector, Step};
 
 pub(super) const FOCUS: Feature = Feature {
     name: "faulty-minority",
@@ -54,15 +55,6 @@ fn fault(rng: &mut Rng, plan: &Plan, name: String) -> Action {
         2 => Action::Cut { from: who, to: Selector::All },
         3 => Action::Cut { from: Selector::All, to: who },
         4 => Action::StallDisk { who, span: SimDuration::millis(rng.in_range(500..=5_000)) },
-        _ => Action::Rule {
-            name,
-            from: who,
-            to: Selector::All,
-            classes: Vec::new(),
-            chance: None,
-            skip: 0,
-            take: None,
-            action: RuleAction::Delay(DurationRange::millis(200, 3_000)),
-        },
+        _ => sent(who, Selector::All).delay(name, DurationRange::millis(200, 3_000)),
     }
 }

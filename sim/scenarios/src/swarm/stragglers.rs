@@ -5,6 +5,7 @@
 //! commands would free a follower that is stuck.
 
 use crate::feature::{Aspect, Feature, Lab};
+use crate::messages::sent;
 use crate::raft::membership::enable_requirements;
 use labrpc::Rng;
 use labrpc::sim::{DurationRange, SimDuration};
@@ -96,9 +97,7 @@ fn add_rule(
     links: (Selector, Selector),
     action: RuleAction,
 ) -> Action {
-    let ((from, to), classes) = (links, Vec::new());
-    let (chance, skip, take) = (None, 0, None);
-    plan.act(Action::Rule { name: name.into(), from, to, classes, chance, skip, take, action });
+    plan.act(sent(links.0, links.1).rule(name, action));
     Action::RemoveRule(name.into())
 }
 

@@ -1,10 +1,11 @@
 //! Targeted scenarios for bugs in persistence.
 
+use crate::messages::sent;
 use labrpc::sim::{CrashTiming, Effect, SimDuration};
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::kit::dsl::{SETTLE, ScriptSteps, controlled_cluster, s, servers};
 use sim_model::kit::{Requirement, Scenario};
-use sim_model::plan::{Action, Plan, RuleAction, Selector, Step};
+use sim_model::plan::{Action, Plan, Selector, Step};
 use sim_model::system::MessageClass;
 
 pub const SCENARIOS: &[Scenario] = &[
@@ -260,16 +261,7 @@ fn partial_repair(builder: &mut PlanBuilder) -> Plan {
     plan.knobs.max_entries = Some(1);
     // S1 learns of the loss from the first reply. It receives no other reply, so it sends only one
     // entry again.
-    plan.act(Action::Rule {
-        name: "only one reply".into(),
-        from: s(2),
-        to: s(1),
-        classes: vec![MessageClass::AppendReply],
-        chance: None,
-        skip: 1,
-        take: None,
-        action: RuleAction::Drop,
-    });
+    plan.act(sent(s(2), s(1)).of([MessageClass::AppendReply]).skip(1).lose("only one reply"));
     plan.boot(s(2)).sleep(SimDuration::millis(500)).crash(s(1)).connect(s(3));
     plan.campaign(s(2)).campaign(s(2));
     plan

@@ -1,10 +1,11 @@
 //! Targeted scenarios for bugs in snapshots and in the delivery of entries to the service.
 
+use crate::messages::sent;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::kit::dsl::{SETTLE, ScriptSteps, controlled_cluster, s, servers};
 use sim_model::kit::{Requirement, Scenario};
-use sim_model::plan::{Action, Condition, OnTimeout, Plan, RuleAction, Selector, Step};
+use sim_model::plan::{Action, Condition, OnTimeout, Plan, Selector, Step};
 use sim_model::system::MessageClass;
 
 const REQUIREMENTS: &[Requirement] = &[Requirement::RequestKinds, Requirement::Snapshots];
@@ -179,16 +180,7 @@ fn chunked_snapshot(builder: &mut PlanBuilder) -> Plan {
 
 /// S3 returns and receives this many chunks. The rule `name` holds the next one.
 fn receive_chunks(plan: &mut Plan, count: u32, name: &str) {
-    plan.act(Action::Rule {
-        name: name.into(),
-        from: s(1),
-        to: s(3),
-        classes: vec![MessageClass::Install],
-        chance: None,
-        skip: count,
-        take: Some(1),
-        action: RuleAction::Hold,
-    });
+    plan.act(sent(s(1), s(3)).of([MessageClass::Install]).skip(count).take(1).hold(name));
     plan.connect(s(3)).then(Step::Await {
         condition: Condition::Held { rule: name.into(), count: 1 },
         within: SimDuration::secs(5),
