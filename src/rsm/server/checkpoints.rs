@@ -30,7 +30,7 @@ const MAX_EXPORTS: usize = 4;
 const MAX_EXPORT_CHUNK: u64 = 256 << 10;
 /// How long an exported checkpoint stays after the last request for it.
 const EXPORT_LEASE_MILLIS: u64 = 30_000;
-/// The same, while the disk is nearly full.
+/// The same, while the disk is nearly full, or while another download waits for its place.
 const SHORT_EXPORT_LEASE: Duration = Duration::from_secs(5);
 /// The pause between two steps in which an idle engine reclaims space, and between two checks.
 const RECLAIM_PAUSE: Duration = Duration::from_millis(20);
@@ -110,6 +110,16 @@ impl Checkpoints {
         let now = env.now();
         let lease = Duration::from_millis(lease);
         self.exports.retain(|_, (_, _, used)| now.since(*used) < lease);
+    }
+
+    /// Each repair or backup that is interrupted leaves an export behind.
+    fn drop_abandoned_export(&mut self, now: Time) {
+        let oldest = self.exports.iter().map(|(index, (.., used))| (*used, *index)).min();
+        if let Some((used, index)) = oldest
+            && now.since(used) >= SHORT_EXPORT_LEASE
+        {
+            self.exports.remove(&index);
+        }
     }
 }
 
@@ -288,6 +298,11 @@ impl<M: StateMachine> Driver<M> {
                 return self.respond(&request, Response::Busy);
             };
             chosen = meta.last.index;
+            if checkpoints.exports.len() >= max_exports
+                && !checkpoints.exports.contains_key(&chosen)
+            {
+                checkpoints.drop_abandoned_export(now);
+            }
             if checkpoints.exports.len() < max_exports {
                 checkpoints.exports.insert(chosen, (meta, stored, now));
             }

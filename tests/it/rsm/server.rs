@@ -298,3 +298,30 @@ fn the_reconciler_pauses_after_raft_has_rejected_its_command() {
         assert_eq!(server.probe().in_log, 0, "rejected commands are not in the log");
     });
 }
+
+#[test]
+fn abandoned_exports_give_way_to_a_new_download_after_five_seconds() {
+    simulate(|lab| async move {
+        let server = SumServer::leader(&lab, ServiceConfig::default()).await;
+        let is_exported = async |index, offset| {
+            let response = server.immediate_response(Request::Export { index, offset }).await;
+            matches!(response, Some(Response::Exported(_)))
+        };
+        let mut outcomes = Vec::new();
+        let mut checkpoints = Vec::new();
+        for _ in 0..5 {
+            server.acknowledged_response(Request::Barrier).await;
+            let index = server.last_index();
+            checkpoints.push(index);
+            // The first request only causes the checkpoint.
+            is_exported(index, 0).await;
+            lab.sleep(ms(10)).await;
+            outcomes.push(is_exported(index, 0).await);
+        }
+        assert_eq!(outcomes, [true, true, true, true, false]);
+        lab.sleep(ms(5_000)).await;
+        assert!(is_exported(checkpoints[4], 0).await);
+        assert!(!is_exported(checkpoints[0], 1).await, "the oldest one has gone");
+        assert!(is_exported(checkpoints[1], 1).await, "the others stay");
+    });
+}
