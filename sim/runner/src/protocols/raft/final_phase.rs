@@ -212,18 +212,7 @@ impl PlanRunner {
         timeout: Duration,
         mut deadline: Time,
     ) -> Result<(), Stop> {
-        let unsettled = |runner: &PlanRunner| {
-            // If there are several groups, group 1 is the shard controller.
-            let groups = 2..=u64::from(runner.plan.groups);
-            runner.lab.with_monitor_as(|monitor: &mut RaftMonitor| {
-                let (ownership, highest_seen) =
-                    (&monitor.shards.ownership, monitor.controller.highest_seen());
-                ownership
-                    .find_unfinished_move()
-                    .or_else(|| ownership.find_outdated_group(groups, highest_seen))
-            })
-        };
-        let settled = |runner: &mut PlanRunner| unsettled(runner).is_none().then_some(());
+        let settled = |runner: &mut PlanRunner| runner.unsettled_shards().is_none().then_some(());
         let mut before = self.migration_work();
         let mut waited = timeout;
         while self.wait_until(deadline, settled).await.is_none() {
@@ -233,7 +222,8 @@ impl PlanRunner {
                 waited += timeout;
                 continue;
             }
-            let why = unsettled(self)
+            let why = self
+                .unsettled_shards()
                 .unwrap_or_else(|| "the last shard had only just reached its owner".into());
             let lesson = "Each step of a move must be repeated until it succeeds, also by a new \
                           leader and without any client. Find the last step for this shard or \
@@ -242,6 +232,18 @@ impl PlanRunner {
             return self.violate_for("convergence", detail, Cause::lesson(lesson));
         }
         Ok(())
+    }
+
+    /// Describes a move or a configuration that the replica groups have not finished.
+    pub(super) fn unsettled_shards(&self) -> Option<String> {
+        // If there are several groups, group 1 is the shard controller.
+        let groups = 2..=u64::from(self.plan.groups);
+        self.lab.with_monitor_as(|monitor: &mut RaftMonitor| {
+            let ownership = &monitor.shards.ownership;
+            ownership.find_unfinished_move().or_else(|| {
+                ownership.find_outdated_group(groups, monitor.controller.highest_seen())
+            })
+        })
     }
 
     fn migration_work(&self) -> MigrationWork {

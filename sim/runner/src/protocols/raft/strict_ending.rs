@@ -330,6 +330,14 @@ impl PlanRunner {
                 |key: &String| Probe { op: KvOp::Get { key: key.clone() }, must_succeed: true };
             self.shared.probes.assign(client, all.keys.iter().map(read).collect(), self.lab.now());
         }
+        // A request that a client gave up can take effect after the shards were seen at rest. That
+        // move needs free space, and so do the reads of its shards.
+        if self.overdue_client().await.is_some() && self.unsettled_shards().is_some() {
+            self.report_unreached("strict ending: a shard moves while all disks are full".into());
+            self.end_lasting_fault(LastingFault::FullDisk, running);
+            self.shared.probes.renew_deadlines(self.lab.now());
+            return self.expect_service("after the disks were full").await;
+        }
         self.expect_service(when).await?;
         self.end_lasting_fault(LastingFault::FullDisk, running);
         Ok(())
