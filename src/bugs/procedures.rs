@@ -64,6 +64,20 @@ crate::bug_macros::bugs! {
         difficulty: (Easy, because "a snapshot is seldom current"),
         rule: "this program: a recovery saves all that a survivor has",
     }
+    /// A recovery saves the state of the first server that runs, and not of the most up-to-date.
+    AnySurvivorRecovered = "any-survivor-recovered" {
+        suite: "shardkv",
+        layer: Shards,
+        difficulty: (Medium, because "two voters must survive, and the first must lag"),
+        rule: "this program: a recovery saves all that a survivor has",
+    }
+    /// A stream continues with the oldest change that a shard still has, without an error.
+    LaggingWatchSkipsAhead = "lagging-watch-skips-ahead" {
+        suite: "shardkv",
+        layer: Shards,
+        difficulty: (Hard, because "other keys must displace the changes that a slow watcher lacks"),
+        rule: "this program: a watcher gets each change or an error",
+    }
     /// `restore --rest-from` keeps the copy of an outdated survivor, although the backup is newer.
     SurvivorBeatsNewerBackup = "survivor-beats-newer-backup" {
         suite: "shardkv",

@@ -218,7 +218,7 @@ impl FollowerTable {
         }
         let (changes, until, latest) = match page {
             ChangePage::Compacted { oldest } => {
-                self.skip_compacted(id, oldest);
+                self.skip_compacted(id, oldest, tuning);
                 return PollOutcome::Behind;
             }
             ChangePage::Changes { latest, .. } if latest < poll.after => {
@@ -285,9 +285,11 @@ impl FollowerTable {
     }
 
     /// Ends the watches that need a change up to `oldest`. The others continue from there.
-    fn skip_compacted(&mut self, id: FollowerId, oldest: u64) {
+    fn skip_compacted(&mut self, id: FollowerId, oldest: u64, tuning: &Tuning) {
         for watch in self.watches_at(id) {
-            if self.watches[&watch].places[&id.shard].received < oldest {
+            if self.watches[&watch].places[&id.shard].received < oldest
+                && !bug!(in tuning, LaggingWatchSkipsAhead)
+            {
                 self.fail(watch, FeedError::Compacted { shard: id.shard, oldest });
             }
         }

@@ -49,8 +49,9 @@ impl ClusterProcedures<'_> {
         let running = view.servers.iter().filter(|server| server.state.is_some());
         let pages = running.map(|it| async move { Some((it, self.read_log(it.id, None).await?)) });
         let pages: Option<Vec<_>> = join_all(pages).await.into_iter().collect();
-        let pages = pages.ok_or(SaveError::Unavailable(group))?.into_iter();
-        Ok(pages.max_by_key(|(_, page)| (page.last.term, page.last.index)))
+        let pages = pages.ok_or(SaveError::Unavailable(group))?;
+        bug!(in self.env().tuning(), AnySurvivorRecovered => return Ok(pages.into_iter().next()));
+        Ok(pages.into_iter().max_by_key(|(_, page)| (page.last.term, page.last.index)))
     }
 
     async fn read_log(self, server: NodeId, prev: Option<EntryId>) -> Option<LogPage> {

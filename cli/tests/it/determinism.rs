@@ -219,7 +219,9 @@ fn scenarios() -> Vec<(Arc<Suite>, Scenario)> {
 #[test]
 fn generated_plans_are_valid() {
     for (suite, scenario) in scenarios() {
-        for seed in 0..20 {
+        // Some features meet only rarely, and a plan that is not valid cannot be replayed.
+        let seeds = if scenario.is_hunted() { 1_000 } else { 20 };
+        for seed in 0..seeds {
             assert_eq!(
                 suite.plan(&scenario, seed, None).check(),
                 Ok(()),

@@ -18,6 +18,8 @@ use std::time::Duration;
 const PACE: WatchPace = WatchPace { progress: WATCH_PROGRESS, silence: Duration::from_secs(3) };
 /// The time for a client to fail over.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(200);
+/// How long a slow client stops reading its stream, or stays away after it has lost it.
+const LAG: Duration = Duration::from_secs(3);
 
 /// The clerks of a run know all servers of the controller, and no cluster follows.
 #[derive(Default)]
@@ -42,8 +44,10 @@ impl LabCluster {
         join_all((1..=watchers).map(|nth| self.follow(&cluster, prefix, nth, end))).await;
     }
 
+    /// Every second watcher loses its connections. From the third on, they also fall far behind.
     async fn follow(&self, cluster: &Arc<OnlyCluster>, prefix: &str, nth: u32, end: Time) {
         let report = |step| (self.0.report)(ClusterStep::Watcher(nth, step));
+        let is_slow = nth >= 3;
         let mut cursor: Option<WatchCursor> = None;
         while self.0.env.now() < end {
             let procedures = ClusterProcedures(self);
@@ -70,13 +74,19 @@ impl LabCluster {
                             let is_lost = nth.is_multiple_of(2) && events == 3 * nth && is_early;
                             last_event = is_lost.then(|| event.cursor.clone());
                         }
+                        let stalls = matches!(item, Ok(FeedItem::Change(_))) && events == nth;
                         report(step_of(item));
                         if has_failed {
                             break;
                         }
+                        if stalls && is_slow && !nth.is_multiple_of(2) {
+                            self.0.env.sleep(LAG).await;
+                            report(WatcherStep::Resumed);
+                        }
                     }
                     if last_event.is_some() {
                         report(WatcherStep::Failed("the connection is lost".into()));
+                        self.0.env.sleep(if is_slow { LAG } else { Duration::ZERO }).await;
                     }
                     cursor = last_event.or(Some(feed.cursor()));
                 }

@@ -109,6 +109,8 @@ pub enum ClusterStep {
 pub enum WatcherStep {
     /// Its stream begins, or begins again at its cursor.
     Opened,
+    /// It reads its stream again, after a pause of its own.
+    Resumed,
     /// A key gets this value, or none.
     Changed(Bytes, Option<Bytes>),
     /// It has seen all changes.
@@ -124,6 +126,7 @@ impl std::fmt::Display for ClusterStep {
         let ClusterStep::Watcher(nth, step) = self;
         match step {
             WatcherStep::Opened => write!(f, "opens watch {nth}"),
+            WatcherStep::Resumed => write!(f, "reads watch {nth} again after a pause"),
             WatcherStep::Changed(key, _) => {
                 write!(f, "gets a change of `{}` in watch {nth}", escaped(key))
             }

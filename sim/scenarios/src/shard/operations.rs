@@ -1,5 +1,5 @@
 //! The runs in which operators run the procedures of a sharded cluster: under faults, two at once,
-//! interrupted and repeated. Each seed tells one story.
+//! interrupted and repeated. Each seed tells one story, which backups and watchers may accompany.
 
 use super::transactions::add_transactions_across_shards;
 use crate::feature::{Aspect, Feature, Lab};
@@ -40,9 +40,7 @@ const DELETED_KEYS: u64 = 10;
 /// What a story is about, and the function that adds it to a plan.
 type ClusterStory = (&'static str, fn(&mut ClusterStage<'_>));
 
-const STORIES: [ClusterStory; 8] = [
-    ("backups, scans and restores while shards move", backups),
-    ("watchers while shards move", watchers),
+const STORIES: [ClusterStory; 6] = [
     ("members change", members),
     ("groups join and leave", handovers),
     ("members change right after a crash", change_after_crash),
@@ -50,6 +48,10 @@ const STORIES: [ClusterStory; 8] = [
     ("backups follow each other on a slow network, while shards move", hurried_backups),
     ("a group gets a new leader while others wait for its shards", new_source),
 ];
+
+/// These change nothing that a story relies on.
+const COMPANIONS: [ClusterStory; 2] =
+    [("backups, scans and restores", backups), ("watchers", watchers)];
 
 fn draw(builder: &mut PlanBuilder) -> Plan {
     // One story more has no faults, because every operation of its clients must succeed.
@@ -92,8 +94,16 @@ fn draw(builder: &mut PlanBuilder) -> Plan {
     }
     stage.add_faults();
     tell(&mut stage);
+    for (about, add) in COMPANIONS {
+        if stage.rng().chance(400_000) {
+            stage.plan.sampled.push(format!("operators: {about}"));
+            add(&mut stage);
+        }
+    }
     let mut rng = stage.builder.separate_rng("disaster");
-    let extra = if rng.chance(250_000) { disaster(&mut stage, &mut rng) } else { 0 };
+    // A plan has at most eight operators, and a disaster takes four.
+    let has_disaster = stage.plan.operators.len() <= 4 && rng.chance(250_000);
+    let extra = if has_disaster { disaster(&mut stage, &mut rng) } else { 0 };
     plan.sleep(SimDuration(DURATION.0 + SimDuration::millis(extra).0));
     plan
 }
@@ -126,7 +136,6 @@ fn backups(stage: &mut ClusterStage<'_>) {
         ]);
     }
     stage.add_later(commands);
-    stage.add_background();
 }
 
 /// The join must be refused, or else work.
@@ -188,6 +197,11 @@ fn watchers(stage: &mut ClusterStage<'_>) {
     let lasting = SimDuration::secs(11);
     let prefix = rng.pick(&["", "", "once"]).to_string();
     let watchers = *rng.pick(&[1, 4, 5]);
+    if rng.chance(500_000) {
+        // Few changes fill the queue of a slow watcher.
+        let bytes = size_between(rng, 50, 400);
+        stage.plan.set(settings::PAGE_BYTES.name, bytes);
+    }
     let mut command = stage.plain(500, ClusterProcedure::Watch { prefix, watchers, lasting });
     // A server that the gateway cannot reach becomes a leader, and serves the clients.
     if stage.rng().chance(500_000) {
@@ -197,14 +211,14 @@ fn watchers(stage: &mut ClusterStage<'_>) {
         stage.at(at, Action::Transfer { to: s(server.0) });
     }
     stage.add_later(vec![command]);
-    // Bursts of writes to one shard fill more than a page.
-    let put = |nth: u64| Op::Kv {
-        after: SimDuration::millis(if nth.is_multiple_of(10) { 2_500 } else { 0 }),
-        op: KvOp::Put { key: format!("once{{burst}}{nth}"), value: "v".into() },
+    // Bursts of writes to one shard fill more than a page. Others displace them from its changes.
+    let put = |nth: u64| {
+        let (name, size) = if nth % 15 < 10 { ("once", 1) } else { ("busy", 300) };
+        let op = KvOp::Put { key: format!("{name}{{burst}}{nth}"), value: "v".repeat(size) };
+        Op::Kv { after: SimDuration::millis(if nth.is_multiple_of(15) { 1_500 } else { 0 }), op }
     };
-    let ops = (0..40).map(put).collect();
+    let ops = (0..90).map(put).collect();
     stage.plan.clients.push(Client { ops, ..idle_client(Selector::All) });
-    stage.add_background();
 }
 
 fn members(stage: &mut ClusterStage<'_>) {
@@ -244,12 +258,17 @@ fn change_after_crash(stage: &mut ClusterStage<'_>) {
     stage.add_later(vec![backup]);
 }
 
-/// Two of three voters stay down for the rest of the story. The third may restart, and then does
-/// not know which of its entries are committed.
+/// Two voters stay down for the rest of the story. The third may restart, and then does not know
+/// which of its entries are committed. If there is a fourth, it lags, so a recovery has to choose.
 fn lost_majority(stage: &mut ClusterStage<'_>) {
+    if stage.rng().chance(500_000) {
+        stage.plan.voters = Some(SERVERS);
+        stage.plan.final_phase.core = stage.plan.default_core_servers();
+    }
     let at = CALM + stage.rng().in_range(1_000..=5_000);
     let groups = stage.plan.groups;
-    let first = stage.rng().in_range(1..=groups.into()) as u32;
+    // Mostly a group that has keys.
+    let first = *stage.rng().pick(&[1, 2, 2, 3, 3, groups]);
     for group in 1..=groups {
         if group != first && !stage.rng().chance(200_000) {
             continue;
@@ -262,6 +281,10 @@ fn lost_majority(stage: &mut ClusterStage<'_>) {
             let early = size_between(stage.rng(), 1, 1_000);
             stage.at(at - early, Action::Crash { who: survivor.clone(), power: true });
             stage.at(at + 100, Action::Restart(survivor));
+        }
+        if let Some(fourth) = voters.get(3) {
+            stage.at(at - 1_500, Action::DisconnectFromServers(s(fourth.0)));
+            stage.at(at + 7_000, Action::Connect(s(fourth.0)));
         }
         stage.at(at, Action::Crash { who: lost.clone(), power: true });
         stage.at(at + 7_000, Action::Restart(lost));
@@ -421,16 +444,6 @@ impl ClusterStage<'_> {
             self.rough(4_000, ClusterProcedure::Members { group, voters })
         };
         (0..2).map(change).collect()
-    }
-
-    /// A second operator moves shards or changes members.
-    fn add_background(&mut self) {
-        let group = self.builder.rng.in_range(1..=self.plan.groups.into()) as u32;
-        let commands = match self.rng().chance(700_000) {
-            true => (0..5).map(|_| self.handover(2_500)).collect(),
-            false => self.change_members(group),
-        };
-        self.add_later(commands);
     }
 
     fn add_faults(&mut self) {

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 pub(super) struct WatcherRecord {
     /// The watcher must get the writes that begin after this time.
     began: Time,
-    /// When its current stream began.
+    /// When it last began to read a stream.
     opened: Time,
     last_event: Time,
     /// How often it has got each put.
@@ -35,6 +35,12 @@ impl WatcherRecord {
         earlier.map_or(self.opened, |(.., got)| self.opened.max(*got)).max(write.acked)
     }
 
+    /// The changes of a shard come in the order of its log, so this write can no longer come.
+    fn has_got_a_later_change(&self, key: &[u8], write: &ClientWrite) -> bool {
+        let own = shard_of_key(key, self.shards);
+        self.deliveries.iter().any(|(shard, began, _)| *shard == own && *began > write.acked)
+    }
+
     pub(super) fn step(
         &mut self,
         now: Time,
@@ -42,7 +48,7 @@ impl WatcherRecord {
         step: &WatcherStep,
     ) -> Result<(), String> {
         let previous = std::mem::replace(&mut self.last_event, now);
-        if matches!(step, WatcherStep::Opened) {
+        if matches!(step, WatcherStep::Opened | WatcherStep::Resumed) {
             self.opened = now;
             return Ok(());
         }
@@ -53,14 +59,20 @@ impl WatcherRecord {
                 if self.puts.contains_key(&(key.clone(), value.clone())) {
                     continue;
                 }
-                let is_passed = is_progress && write.acked < previous;
-                if is_passed || now.since(self.waits_since(key, write)) > WATCH_BOUND {
-                    let got = if is_passed { "gets progress" } else { "has got no error" };
-                    let (key, age) = (quoted(key), now.since(write.acked));
-                    return Err(format!(
-                        "{got}, but lacks a put of {key} that was acknowledged {age:.1?} ago"
-                    ));
-                }
+                let got = if is_progress && write.acked < previous {
+                    "gets progress"
+                } else if self.has_got_a_later_change(key, write) {
+                    "has got a later change of the same shard"
+                } else if now.since(self.waits_since(key, write)) > WATCH_BOUND {
+                    "has got no error"
+                } else {
+                    continue;
+                };
+                let key = quoted(key);
+                let age = now.since(write.acked);
+                return Err(format!(
+                    "{got}, but lacks a put of {key} that was acknowledged {age:.1?} ago"
+                ));
             }
         }
         let WatcherStep::Changed(key, value) = step else { return Ok(()) };
@@ -99,4 +111,21 @@ fn only_the_backlog_before_a_write_extends_the_wait_for_it() {
     };
     assert_eq!(outcome(["a", "b", "c"]), Ok(()));
     assert!(outcome(["c", "b", "a"]).unwrap_err().contains("lacks a put of `a`"));
+}
+
+#[test]
+fn a_gap_shows_before_the_bound_if_a_later_change_of_its_shard_has_arrived() {
+    let at = |millis| Time::ZERO + std::time::Duration::from_millis(millis);
+    let value = Bytes::from("v");
+    let mut writes = ClientWrites::default();
+    for (millis, key) in [(1, "a"), (2, "b")] {
+        let put = history::Call::Put { key: key.into(), value: value.clone() };
+        writes.invoked(at(millis), 1, &put);
+        writes.acknowledged(at(millis), 1);
+    }
+    let mut watcher = WatcherRecord::new(Time::ZERO, 1);
+    let change = WatcherStep::Changed("b".into(), Some(value));
+    assert_eq!(watcher.step(at(3), ("", &writes), &change), Ok(()));
+    let why = watcher.step(at(4), ("", &writes), &WatcherStep::Closed).unwrap_err();
+    assert!(why.starts_with("has got a later change of the same shard, but lacks a put of `a`"));
 }
