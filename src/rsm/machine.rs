@@ -102,6 +102,9 @@ pub trait StateMachine: Debug + Send + Sized + 'static {
         0
     }
 
+    /// Panics if the state exceeds a bound of its settings. Only simulations call this.
+    fn check_gauges(&self) {}
+
     /// True if the answer says that this service cannot answer the query.
     fn is_query_refusal(_answer: &Self::Answer) -> bool {
         false

@@ -44,7 +44,8 @@ impl<T> PendingReplies<T> {
 
     pub(super) fn check_gauge(&self) {
         let most = self.waiting.values().map(Vec::len).max().unwrap_or(0);
-        crate::gauge::check("retries of one operation", most as u64, self.max_requests as u64);
+        let bound = self.max_requests as u64;
+        crate::gauge::check("waiting_retries", "retries of one operation", most as u64, bound);
     }
 
     /// Adds a request. Returns true if it is the first for this operation.

@@ -112,6 +112,10 @@ impl<M: StateMachine> Replica<M> {
         self.applied
     }
 
+    pub(super) fn session_count(&self) -> usize {
+        self.sessions.len()
+    }
+
     pub fn machine(&self) -> &M {
         &self.machine
     }

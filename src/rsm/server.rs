@@ -491,6 +491,9 @@ impl<M: StateMachine> Driver<M> {
             Payload::Command(command) => Some(command),
             Payload::Noop | Payload::Membership(_) => None,
         };
+        if self.checks_gauges {
+            self.check_gauges_before_entry();
+        }
         let read_before = self.replica.row_bytes();
         let outcome = self.replica.try_apply(id.index, command.map_or(&[], |command| command))?;
         self.replica.view().check()?;

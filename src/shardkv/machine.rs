@@ -16,6 +16,7 @@ use super::store::digest_table::DigestTable;
 use super::store::moving::{Frozen, Incoming};
 use super::store::receipts::MAX_TOKEN;
 use crate::engine::table::AnyTable;
+use crate::gauge;
 use crate::kvraft::operation as kv;
 use crate::kvraft::store::expiry::ClockStatus;
 use crate::kvraft::store::limits::within;
@@ -227,6 +228,14 @@ impl StateMachine for ShardKv {
 
     fn open_transaction_count(&self) -> usize {
         self.open_transactions().count()
+    }
+
+    fn check_gauges(&self) {
+        for shard in self.owned.rows().values() {
+            let sessions = shard.sessions.len() as u64;
+            gauge::check("sessions", "sessions in a shard", sessions, self.config.sessions.max(1));
+            shard.receipts.check_gauge(&self.tuning);
+        }
     }
 
     fn is_query_refusal(answer: &GroupAnswer) -> bool {

@@ -25,6 +25,7 @@ use super::operation::GroupCommand;
 use super::server_config::MIGRATION_KINDS;
 use super::settings::{GroupSettings, MAX_PIECE};
 use super::shard::ShardSource;
+use crate::gauge;
 use crate::pacing::{Pace, SMALLEST_PIECE, TransferLog, longest_crossing};
 use crate::rsm::servers::SharedServers;
 use crate::rsm::{Kinds, Reconciler, RetryPolicy, ServiceClerk, StateMachine};
@@ -217,8 +218,7 @@ impl Migration {
     fn required_tasks(&self, machine: &ShardKv) -> BTreeSet<Task> {
         let num = machine.current().num;
         let mut tasks = BTreeSet::new();
-        let mut deletions =
-            GroupLimit::new(settings::SHARD_DELETIONS.limit(&self.env.tuning(), MAX_DELETIONS));
+        let mut deletions = GroupLimit::new(self.max_deletions());
         for (shard, source) in
             machine.awaiting_delete().filter(|(_, source)| deletions.admits(source))
         {
@@ -365,6 +365,29 @@ impl Migration {
                 self.stages.insert(task, Stage::Running(handle));
             }
         }
+        if gauge::are_checked(&self.env.tuning()) {
+            self.check_gauges();
+        }
+    }
+
+    fn check_gauges(&self) {
+        let mut fetches = BTreeMap::new();
+        let mut deletions = BTreeMap::new();
+        for task in self.stages.keys() {
+            match task {
+                Task::FetchPiece(.., source) => *fetches.entry(source.group).or_default() += 1,
+                Task::DeleteSource(_, source) => *deletions.entry(source.group).or_default() += 1,
+                Task::NextConfig(_) => {}
+            }
+        }
+        let most = |counts: BTreeMap<GroupId, u64>| counts.into_values().max().unwrap_or(0);
+        gauge::check("window", "pieces from one group", most(fetches), self.timing.window as u64);
+        let bound = self.max_deletions() as u64;
+        gauge::check("shard_deletions", "deletions at one group", most(deletions), bound);
+    }
+
+    fn max_deletions(&self) -> usize {
+        settings::SHARD_DELETIONS.limit(&self.env.tuning(), MAX_DELETIONS)
     }
 
     /// Takes the commands that are ready for the log. The state machine accepts the pieces of a

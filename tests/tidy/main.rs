@@ -10,6 +10,7 @@
 mod allow;
 mod area;
 mod build_once;
+mod gauges;
 mod install;
 mod layout;
 mod nightly_steps;
@@ -49,6 +50,7 @@ fn examine(source: &Source) -> Vec<Finding> {
 fn the_tree_is_tidy() {
     let tree = source::tree(repository());
     assert_complete(&tree);
+    gauges::assert_each_bound_has_one(&tree);
     one_protocol::assert_no_flags(&tree);
     own_rules::assert_no_shared_logic(&tree);
     let mut report = String::new();

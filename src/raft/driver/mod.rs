@@ -90,6 +90,7 @@ pub(super) struct Driver {
     now: Time,
     /// The buffer in which messages are encoded.
     scratch: Vec<u8>,
+    checks_gauges: bool,
 }
 
 impl Driver {
@@ -127,6 +128,7 @@ impl Driver {
             is_write_new: false,
             now: Time::ZERO,
             scratch: Vec::new(),
+            checks_gauges: gauge::are_checked(&env.tuning()),
             config,
             env,
         })
@@ -134,12 +136,11 @@ impl Driver {
 
     /// Runs the server until its process or its simulated boot ends.
     pub async fn run(mut self: Box<Self>) {
-        let checks_gauges = gauge::are_checked(&self.raft.tuning);
         loop {
             let ready = self.raft.ready();
             self.publish_view();
             self.carry_out(ready);
-            if checks_gauges {
+            if self.checks_gauges {
                 self.raft.check_gauges();
             }
             if self.shared.shows_queues.load(Ordering::Relaxed) {

@@ -104,6 +104,9 @@ impl Driver {
     }
 
     fn send_message(&mut self, to: NodeId, message: &Message) {
+        if self.checks_gauges {
+            self.raft.check_size_of(message);
+        }
         // Encode into a reused buffer and copy the result: that needs only one allocation, of the
         // exact size, for each message.
         self.scratch.clear();

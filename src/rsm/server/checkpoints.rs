@@ -101,6 +101,11 @@ impl Checkpoints {
         self.knows_members |= matches!(payload, Payload::Membership(_));
     }
 
+    /// No checkpoint is possible before the server knows the members.
+    pub fn bytes_that_could_be_saved(&self) -> u64 {
+        if self.knows_members { self.buffered_bytes } else { 0 }
+    }
+
     pub fn is_saved(&self) -> bool {
         self.latest.is_saved
     }

@@ -2,6 +2,7 @@
 
 use super::Driver;
 use crate::gauge;
+use crate::rsm::config::{EngineKind, ServiceConfig};
 use crate::rsm::machine::StateMachine;
 use futures::FutureExt;
 use std::task::Context;
@@ -14,12 +15,28 @@ impl<M: StateMachine> Driver<M> {
     #[inline(never)]
     pub(super) fn check_gauges(&self) {
         let reads = self.reads.count + self.follower_reads.count;
-        gauge::check("waiting reads", reads as u64, self.config.max_waiting_reads as u64);
+        let bound = self.config.max_waiting_reads as u64;
+        gauge::check("max_waiting_reads", "waiting reads", reads as u64, bound);
         let locked = self.locked.len() as u64;
-        gauge::check("requests for locked keys", locked, self.config.max_waiting_reads as u64);
+        gauge::check("max_waiting_reads", "requests for locked keys", locked, bound);
         let exports = self.checkpoints.exports.len();
-        gauge::check("exports", exports as u64, self.max_exports() as u64);
+        gauge::check("exports", "exports", exports as u64, self.max_exports() as u64);
         self.pending_replies.check_gauge();
+    }
+
+    /// Checks what applying entries can enlarge. The entry that is next may cross a bound.
+    #[inline(never)]
+    pub(super) fn check_gauges_before_entry(&self) {
+        let ServiceConfig { max_sessions, engine, .. } = self.config;
+        let sessions = self.replica.session_count() as u64;
+        gauge::check("max_sessions", "sessions", sessions, max_sessions.max(1));
+        self.replica.machine().check_gauges();
+        if engine.kind == EngineKind::Disk {
+            let cached = self.checkpoints.storage.cache_stats().bytes;
+            gauge::check("cache_bytes", "bytes in its cache", cached, engine.cache_bytes);
+            let changed = self.checkpoints.bytes_that_could_be_saved();
+            gauge::check("buffer_bytes", "bytes of unsaved changes", changed, engine.buffer_bytes);
+        }
     }
 
     #[inline]

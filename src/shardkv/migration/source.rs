@@ -1,6 +1,7 @@
 //! The requests of a shard's new owner to its previous owner.
 
 use super::Timing;
+use crate::gauge;
 use crate::rsm::{Request, Response, ServiceClerk};
 use crate::shardkv::bugs::bug;
 use crate::shardkv::machine::ShardKv;
@@ -42,6 +43,9 @@ impl SourceClient {
         offset: u64,
     ) -> GroupCommand {
         let (total, piece) = self.pull(shard, offset).await;
+        if gauge::are_checked(&self.env.tuning()) {
+            gauge::check("piece", "bytes in a piece", piece.len() as u64, self.config.piece);
+        }
         bug!(self, DeleteBeforeInstall => self.delete_early(shard, offset, total, &piece).await);
         GroupCommand::InstallPiece { shard, config, offset, total, piece }
     }

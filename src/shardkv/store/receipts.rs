@@ -54,6 +54,11 @@ pub struct Receipts {
 }
 
 impl Receipts {
+    pub(crate) fn check_gauge(&self, tuning: &Tuning) {
+        let bound = settings::RECEIPTS.limit(tuning, MAX_RECEIPTS) as u64;
+        crate::gauge::check("receipts", "receipts in a shard", self.table.len() as u64, bound);
+    }
+
     /// The log index and the reply of the command with this token and the same key; `None` if there
     /// is no receipt. If the token belongs to another command, the reply says so.
     pub fn find(&self, token: &Bytes, command: &KvCommand) -> Option<(Index, Executed)> {
