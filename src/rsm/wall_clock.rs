@@ -93,7 +93,8 @@ impl WallTime {
                     return Some(time);
                 }
             }
-            let reply = if std::mem::take(&mut is_first_round) {
+            let has_asked = !std::mem::take(&mut is_first_round);
+            let reply = if !has_asked {
                 None
             } else if calls.is_empty() {
                 (&mut next_round).await;
@@ -117,7 +118,7 @@ impl WallTime {
                 Some((_, ClockReply::Unsupported)) => return None,
                 Some((_, ClockReply::Lost)) => {}
                 None => {
-                    has_waited = clocks.len() >= needed;
+                    has_waited = has_asked && clocks.len() >= needed;
                     let silent = servers.iter().filter(|server| !clocks.contains_key(*server));
                     calls.extend(silent.map(|server| ask_server(env.clone(), *server)));
                     round_start = now;
