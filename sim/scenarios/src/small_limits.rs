@@ -131,9 +131,9 @@ pub(crate) fn lower(builder: &mut PlanBuilder, plan: &mut Plan) {
     }
     if builder.abilities.engines && builder.supports(settings::EXPORTS.name) && rng.chance(500_000)
     {
-        // A repair waits until the export for an earlier one has expired.
+        // A repair waits until the export for an earlier one has expired, or counts as abandoned.
         plan.set(settings::EXPORTS.name, 1);
-        plan.set(settings::EXPORT_LEASE_MILLIS.name, rng.in_range(1_500..=4_000));
+        plan.set(settings::EXPORT_LEASE_MILLIS.name, rng.in_range(1_500..=8_000));
     }
     if builder.ring.is_none()
         && builder.supports(settings::APPEND_BYTES.name)

@@ -94,15 +94,16 @@ fn draw(builder: &mut PlanBuilder) -> Plan {
     }
     stage.add_faults();
     tell(&mut stage);
+    let mut rng = stage.builder.separate_rng("disaster");
+    let has_disaster = rng.chance(250_000);
+    // A plan has at most eight operators, and a disaster takes four.
+    let places = if has_disaster { 4 } else { 8 };
     for (about, add) in COMPANIONS {
-        if stage.rng().chance(400_000) {
+        if stage.plan.operators.len() < places && stage.rng().chance(400_000) {
             stage.plan.sampled.push(format!("operators: {about}"));
             add(&mut stage);
         }
     }
-    let mut rng = stage.builder.separate_rng("disaster");
-    // A plan has at most eight operators, and a disaster takes four.
-    let has_disaster = stage.plan.operators.len() <= 4 && rng.chance(250_000);
     let extra = if has_disaster { disaster(&mut stage, &mut rng) } else { 0 };
     plan.sleep(SimDuration(DURATION.0 + SimDuration::millis(extra).0));
     plan
