@@ -15,7 +15,6 @@ use super::core::{RingEvent, RingNode};
 use super::membership::{MAX_VIRTUAL_NODES, Member, MoveTarget};
 use super::message::{RingError, RingMessage, StoreReason};
 use super::placement::RANGES;
-use crate::gauge;
 use bytes::Bytes;
 use labrpc::NodeId;
 
@@ -38,9 +37,14 @@ impl RingNode {
             if self.handoffs.sent >= self.config.round_bytes {
                 break;
             }
-            if gauge::are_checked(&self.tuning) {
+            if crate::gauge::are_checked(&self.tuning) {
                 let what = "bytes of handoffs in a round, before its last key";
-                gauge::check("round_bytes", what, self.handoffs.sent, self.config.round_bytes);
+                crate::gauge::check(
+                    "round_bytes",
+                    what,
+                    self.handoffs.sent,
+                    self.config.round_bytes,
+                );
             }
             for home in self.handoffs.waiting[&key].clone() {
                 if !self.is_dead(home) && !busy.contains(&home) {

@@ -16,7 +16,6 @@ use super::store::digest_table::DigestTable;
 use super::store::moving::{Frozen, Incoming};
 use super::store::receipts::MAX_TOKEN;
 use crate::engine::table::AnyTable;
-use crate::gauge;
 use crate::kvraft::operation as kv;
 use crate::kvraft::store::expiry::ClockStatus;
 use crate::kvraft::store::limits::within;
@@ -231,9 +230,10 @@ impl StateMachine for ShardKv {
     }
 
     fn check_gauges(&self) {
+        let bound = self.config.sessions.max(1);
         for shard in self.owned.rows().values() {
             let sessions = shard.sessions.len() as u64;
-            gauge::check("sessions", "sessions in a shard", sessions, self.config.sessions.max(1));
+            crate::gauge::check("sessions", "sessions in a shard", sessions, bound);
             shard.receipts.check_gauge(&self.tuning);
         }
     }
