@@ -31,6 +31,7 @@ const KEPT: &[(&str, Proof)] = &[
     ("one-copy-of-the-header-is-unreadable", Proof::Bug("unreadable-header-is-fatal", "progress")),
     ("disk-error-arrives-after-the-faults-end", Proof::Order("PHASE converge", "STOPS")),
     ("last-group-leaves-during-the-ending", Proof::Order("PHASE serve", "the last group has left")),
+    ("shard-moves-as-all-disks-fill", Proof::Order("fill all disks", "a shard moves while all")),
     ("old-member-outruns-an-unknown-candidate", Proof::Bug("vote-for-members-only", "progress")),
     ("log-compacted-while-follower-catches-up", Proof::Mark(Mark::SnapshotSent)),
     ("full-log-refuses-the-first-command-of-a-term", Proof::Mark(Mark::OldTermCommittedIndirectly)),

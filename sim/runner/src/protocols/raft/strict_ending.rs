@@ -121,7 +121,8 @@ impl PlanRunner {
         let Some(kv) = self.shared.system.as_kv() else { return Vec::new() };
         let shard_of = |key: &String| kv.shard_of(&self.plan.knobs, key.as_bytes());
         let mut candidates = (0..).map(|nth| format!("end{nth}"));
-        if self.plan.groups == 1 {
+        // The shrinker may leave a sharded store with only its controller, and so without keys.
+        if self.plan.groups == 1 && self.shared.system.as_controller().is_none() {
             return Vec::from_iter(candidates.next());
         }
         let served = self.lab.with_monitor_as(|it: &mut RaftMonitor| it.oracles.served_shards());
@@ -335,6 +336,8 @@ impl PlanRunner {
         if self.overdue_client().await.is_some() && self.unsettled_shards().is_some() {
             self.report_unreached("strict ending: a shard moves while all disks are full".into());
             self.end_lasting_fault(LastingFault::FullDisk, running);
+            let within = self.plan.final_phase.within.0;
+            self.expect_settled_shards(within, self.lab.now() + within).await?;
             self.shared.probes.renew_deadlines(self.lab.now());
             return self.expect_service("after the disks were full").await;
         }
