@@ -1,13 +1,14 @@
 //! Scenarios for the check `complete-digest`. Each gives a service every kind of state, and then
 //! writes until a snapshot contains that state.
 
+use crate::messages::every;
 use crate::shard::two_groups::{AssignSteps, G2, G3, WRITER, key_of, put_in, two_groups};
 use sim_model::kit::Requirement::{GroupMessageKinds, SnapshotDigests, Transactions};
 use sim_model::kit::Scenario;
-use sim_model::kit::bounds::{BoundSteps, Filter};
+use sim_model::kit::bounds::BoundSteps;
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::kit::dsl::idle_client;
-use sim_model::plan::{KvOp, Plan, PlannedOp, PlannedTtl, RuleAction, Selector, Step, Verb};
+use sim_model::plan::{KvOp, Plan, PlannedOp, PlannedTtl, Selector, Step, Verb};
 use sim_model::system::MessageClass;
 
 pub const OF_KV: &[Scenario] = &[Scenario::extended(
@@ -79,9 +80,9 @@ fn shards(builder: &mut PlanBuilder) -> Plan {
     for value in ["a", "b"] {
         plan.invoke(WRITER, KvOp::AppendTwice { key: key_of(0), value: value.into() });
     }
-    let requests = |action| Filter::all(MessageClass::ServiceRequest, action);
-    plan.await_done(WRITER).filter("fetch", requests(RuleAction::Hold));
-    plan.assign(1, G3).sleep_millis(250).filter("stuck", requests(RuleAction::Drop));
+    let requests = || every(MessageClass::ServiceRequest);
+    plan.await_done(WRITER).act(requests().hold("fetch"));
+    plan.assign(1, G3).sleep_millis(250).act(requests().lose("stuck"));
     plan.release("fetch").assign(3, G2).sleep_millis(250);
     for nth in 0..30 {
         for shard in [0, 2] {

@@ -10,13 +10,14 @@ use crate::kv::load::Mix;
 use crate::kv::{get, put};
 use crate::shard::transactions::add_transactions_across_shards;
 use crate::shard::two_groups::{AssignSteps, G2, G3, READER, WRITER, key_of, two_groups};
+use crate::stage::command;
 use labrpc::sim::{DiskConditions, SimDuration};
 use labrpc::{Rng, settings};
 use sim_model::kit::bounds::BoundSteps;
 use sim_model::kit::builder::{PlanBuilder, size_between};
 use sim_model::kit::dsl::idle_client;
-use sim_model::plan::{Action, Condition, Engines, KvOp, OnTimeout, Plan, Selector, Step};
-use sim_model::{ClusterProcedure, Operator, OperatorCommand, Procedure};
+use sim_model::plan::{Action, Engines, KvOp, Plan, Selector, Step};
+use sim_model::{ClusterProcedure, Operator, OperatorCommand};
 
 /// For a key/value store that minds the room on its disks.
 pub(crate) const OF_STORE: Feature = Feature {
@@ -60,6 +61,8 @@ const LARGEST_VALUE: u64 = MARGIN / 4;
 const EMPTY_STORE: u64 = 3 * MARGIN;
 /// The time in which a store notices that it can shrink, and does so.
 const QUIET_MILLIS: u64 = 8_000;
+/// How long a client may take for all that it has been asked to do.
+const PATIENCE_MILLIS: u64 = 600_000;
 /// About the time that it takes to fill the disks and to restart the servers.
 const FILLING: SimDuration = SimDuration::secs(15);
 
@@ -69,8 +72,6 @@ struct Filling {
     servers: Selector,
     capacity: u64,
     keys: Vec<String>,
-    /// The operations that each client has been given so far.
-    invoked: [u32; *ring::BURST_CLIENTS.end() as usize + 1],
     /// A client of a ring deletes only what it has read.
     reads_before_deletes: bool,
 }
@@ -102,12 +103,9 @@ fn fill_group(builder: &mut PlanBuilder) -> Plan {
         add_transactions_across_shards(builder, &mut plan, FILLING, Mix { scan: 0, ..Mix::ALL });
     }
     filling.fill(&mut plan, &format!("{{{}}}", key_of(0)));
-    let mut backup = OperatorCommand::new(
-        SimDuration::millis(filling.rng.in_range(3_000..=12_000)),
-        Procedure::Cluster(ClusterProcedure::Backup { partial: false }),
-    );
-    backup.retries = 2;
-    plan.operators.push(Operator { commands: vec![backup] });
+    let after = filling.rng.in_range(3_000..=12_000);
+    let backup = command(after, ClusterProcedure::Backup { partial: false });
+    plan.operators.push(Operator { commands: vec![OperatorCommand { retries: 2, ..backup }] });
     match filling.rng.below(4) {
         0 => filling.make_room(&mut plan),
         3 => {
@@ -116,22 +114,22 @@ fn fill_group(builder: &mut PlanBuilder) -> Plan {
         }
         1 => {
             plan.assign(0, G3).sleep_millis(2 * QUIET_MILLIS);
-            filling.run(&mut plan, READER, put(&key_of(1), "again"));
+            plan.invoke(READER, put(&key_of(1), "again"));
         }
         _ => {
             // The full group must not take this shard before it has room.
             let prefix = format!("{{{}}}", key_of(2));
             let value = "v".repeat(LARGEST_VALUE as usize);
             (0..6).for_each(|nth| {
-                filling.run(&mut plan, READER, put(&format!("{prefix}{nth}"), &value));
+                plan.invoke(READER, put(&format!("{prefix}{nth}"), &value));
             });
-            filling.wait(&mut plan, READER);
+            plan.expect_done(READER, PATIENCE_MILLIS);
             plan.assign(2, G2).sleep_millis(2_000);
             filling.delete(&mut plan, filling.keys.len());
-            filling.run(&mut plan, READER, get(&format!("{prefix}0")));
+            plan.invoke(READER, get(&format!("{prefix}0")));
         }
     }
-    filling.wait(&mut plan, READER);
+    plan.expect_done(READER, PATIENCE_MILLIS);
     plan
 }
 
@@ -171,7 +169,6 @@ impl Filling {
             servers,
             capacity,
             keys: Vec::new(),
-            invoked: Default::default(),
             reads_before_deletes: builder.ring.is_some(),
         }
     }
@@ -179,17 +176,6 @@ impl Filling {
     fn resize(&self, plan: &mut Plan, who: Selector, capacity: u64) {
         let conditions = DiskConditions { capacity: Some(capacity), ..plan.disk.clone() };
         plan.act(Action::Disk { who, conditions });
-    }
-
-    fn run(&mut self, plan: &mut Plan, client: u32, op: KvOp) {
-        plan.invoke(client, op);
-        self.invoked[client as usize] += 1;
-    }
-
-    fn wait(&self, plan: &mut Plan, client: u32) {
-        let condition = Condition::Completed { client, count: self.invoked[client as usize] };
-        let within = SimDuration::secs(600);
-        plan.then(Step::Await { condition, within, on_timeout: OnTimeout::default() });
     }
 
     /// Offers about as many bytes as a disk has, in several rounds with one fault each.
@@ -207,13 +193,13 @@ impl Filling {
                     true => self.new_key(prefix),
                     false => self.rng.pick(&self.keys).clone(),
                 };
-                self.run(plan, WRITER, put(&key, &"v".repeat(size as usize)));
+                plan.invoke(WRITER, put(&key, &"v".repeat(size as usize)));
                 bytes += size;
             }
             plan.sleep_millis(self.rng.below(2_500));
             plan.act(Action::Heal).restart(self.servers.clone());
             self.resize(plan, self.servers.clone(), self.capacity);
-            self.wait(plan, WRITER);
+            plan.expect_done(WRITER, PATIENCE_MILLIS);
         }
         plan.power_off(self.servers.clone()).restart(self.servers.clone()).sleep_millis(3_000);
     }
@@ -225,17 +211,17 @@ impl Filling {
         plan.disk.sync.max = SimDuration::millis(*self.rng.pick(&[1, 10]));
         for _ in 0..6 {
             let key = self.new_key("");
-            self.run(plan, WRITER, put(&key, &"v".repeat(LARGEST_VALUE as usize)));
+            plan.invoke(WRITER, put(&key, &"v".repeat(LARGEST_VALUE as usize)));
         }
-        self.wait(plan, WRITER);
+        plan.expect_done(WRITER, PATIENCE_MILLIS);
         let keys = [(); 4].map(|()| self.new_key(""));
         for _ in 0..8 {
             for capacity in [self.capacity, 0] {
                 for (key, client) in keys.iter().zip([1, WRITER].into_iter().cycle()) {
                     let value = "v".repeat(self.rng.in_range(20..=1_500) as usize);
                     let delete = KvOp::Delete { key: key.clone() };
-                    self.run(plan, client, get(key));
-                    self.run(plan, client, if capacity == 0 { delete } else { put(key, &value) });
+                    plan.invoke(client, get(key));
+                    plan.invoke(client, if capacity == 0 { delete } else { put(key, &value) });
                 }
                 self.resize(plan, self.servers.clone(), capacity);
                 plan.sleep_millis(self.rng.in_range(5..=700));
@@ -245,7 +231,7 @@ impl Filling {
             }
         }
         self.resize(plan, self.servers.clone(), self.capacity);
-        self.wait(plan, 1);
+        plan.expect_done(1, PATIENCE_MILLIS);
     }
 
     /// The keys are in no order, so that deletes hit all parts of a file.
@@ -270,11 +256,11 @@ impl Filling {
     fn delete(&mut self, plan: &mut Plan, count: usize) {
         for (nth, key) in Vec::from_iter(self.keys.drain(..count)).into_iter().enumerate() {
             if self.reads_before_deletes || nth < 3 {
-                self.run(plan, READER, get(&key));
+                plan.invoke(READER, get(&key));
             }
-            self.run(plan, READER, KvOp::Delete { key });
+            plan.invoke(READER, KvOp::Delete { key });
         }
-        self.wait(plan, READER);
+        plan.expect_done(READER, PATIENCE_MILLIS);
         plan.sleep_millis(QUIET_MILLIS);
     }
 
@@ -288,12 +274,12 @@ impl Filling {
         let prefix = format!("{{{}}}", key_of(2));
         let value = "v".repeat(LARGEST_VALUE as usize);
         for nth in 0..self.rng.in_range(1..=10) {
-            self.run(plan, READER, put(&format!("{prefix}{nth}"), &value));
+            plan.invoke(READER, put(&format!("{prefix}{nth}"), &value));
         }
         plan.sleep(AT);
-        self.run(plan, READER, get(&format!("{prefix}0")));
+        plan.invoke(READER, get(&format!("{prefix}0")));
         let run = ClusterProcedure::Move { shard: 2, group: G2, force: false };
-        Operator { commands: vec![OperatorCommand::new(AT, Procedure::Cluster(run))] }
+        Operator { commands: vec![OperatorCommand::new(AT, run.into())] }
     }
 
     /// Deletes every second key, or the first ones. The store has accepted mostly those.
@@ -309,7 +295,7 @@ impl Filling {
             count = self.keys.len().div_ceil(2);
         }
         self.delete(plan, count);
-        self.run(plan, READER, put(&key, "again"));
+        plan.invoke(READER, put(&key, "again"));
     }
 
     fn empty(&mut self, plan: &mut Plan) {

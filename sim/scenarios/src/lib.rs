@@ -18,6 +18,7 @@ mod replicas;
 mod ring;
 pub mod shard;
 mod small_limits;
+mod stage;
 pub mod suites;
 pub mod swarm;
 

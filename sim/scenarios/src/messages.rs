@@ -19,6 +19,11 @@ pub(crate) fn sent(from: Selector, to: Selector) -> Messages {
     Messages { from, to, classes: Vec::new(), chance: None, skip: 0, take: None }
 }
 
+/// All messages of a class.
+pub(crate) fn every(class: MessageClass) -> Messages {
+    sent(Selector::All, Selector::All).of([class])
+}
+
 impl Messages {
     pub(crate) fn of(self, classes: impl Into<Vec<MessageClass>>) -> Messages {
         Messages { classes: classes.into(), ..self }

@@ -4,7 +4,7 @@
 //! Each run ends with a quiet period, after which nothing may be left over.
 
 use crate::feature::{Aspect, Feature, Lab};
-use crate::kv::{get, put};
+use crate::kv::{add_steady_client, get, put};
 use crate::messages::{Messages, sent};
 use crate::nemesis::NemesisSteps;
 use crate::ring::story::ring_plan;
@@ -13,9 +13,8 @@ use labrpc::sim::{CrashTiming, DiskConditions, DurationRange, Effect, SimDuratio
 use labrpc::{Rng, settings};
 use sim_model::kit::bounds::BoundSteps;
 use sim_model::kit::builder::{PlanBuilder, size_between};
-use sim_model::plan::{
-    Action, Client, Engines, KvOp, Op, Plan, RuleAction, Selector, Step, TriggerEvent,
-};
+use sim_model::kit::dsl::commit;
+use sim_model::plan::{Action, Engines, KvOp, Plan, RuleAction, Selector, TriggerEvent};
 use sim_model::system::MessageClass::{AntiEntropy, Collection, ReadRepair, Replicate};
 use sim_model::system::ring::RingKnobs;
 
@@ -108,9 +107,7 @@ fn tell(builder: &mut PlanBuilder, mut plan: Plan, stories: &[ReplicaStory]) -> 
 
 /// Adds a client whose operations are spread over the run.
 fn add_client(plan: &mut Plan, talks_to: Selector, ops: Vec<KvOp>) {
-    let after = SimDuration::micros(1_000 * MILLIS / ops.len() as u64);
-    let ops = ops.into_iter().map(|op| Op::Kv { after, op }).collect();
-    plan.clients.push(Client { talks_to, from: SimDuration::ZERO, ops });
+    add_steady_client(plan, SimDuration::millis(MILLIS), ops).talks_to = talks_to;
 }
 
 /// Adds clients that each fill their own keys and delete them again, in waves of different lengths.
@@ -212,10 +209,7 @@ fn repair_engine(builder: &mut PlanBuilder, plan: &mut Plan) {
     flip_bits(builder, plan, at);
     let restart = [(DurationRange::millis(100, 400), Action::Restart(Selector::s(1)))];
     plan.whenever(TriggerEvent::Crashed, SimDuration::ZERO, 1_000_000, restart);
-    let via = Selector::All;
-    let on = Selector::All;
-    let within = SimDuration::secs(30);
-    plan.await_clients().then(Step::Agree { count: 1, size: 16, via, on, within });
+    plan.await_clients().then(commit(1, Selector::All, Selector::All, SimDuration::secs(30)));
 }
 
 /// The node keeps what it can still read. It restarts in the end, and then scrubs its file.

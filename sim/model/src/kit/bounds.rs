@@ -7,7 +7,7 @@
 
 use crate::kit::builder::PlanBuilder;
 use crate::kit::dsl::controlled_cluster;
-use crate::plan::{Action, Condition, OnTimeout, Plan, RuleAction, Selector, Step};
+use crate::plan::{Action, Condition, OnTimeout, Plan, Step};
 use crate::system::MessageClass;
 use labrpc::sim::{DurationRange, SimDuration};
 use std::ops::RangeInclusive;
@@ -26,40 +26,8 @@ pub fn steady_cluster(builder: &mut PlanBuilder, servers: u32) -> Plan {
     plan
 }
 
-/// A rule that applies to all servers.
-pub struct Filter {
-    /// The messages that the rule matches.
-    pub class: MessageClass,
-    /// The number of messages that pass first.
-    pub skip: u32,
-    /// The number of messages to act on. `None`: all further ones.
-    pub take: Option<u32>,
-    /// What happens to them.
-    pub action: RuleAction,
-}
-
-impl Filter {
-    /// Acts on all messages of a class.
-    pub fn all(class: MessageClass, action: RuleAction) -> Filter {
-        Filter { class, skip: 0, take: None, action }
-    }
-
-    /// Delays all messages of a class by a number of milliseconds in this range.
-    pub fn delay(class: MessageClass, millis: RangeInclusive<u64>) -> Filter {
-        Filter::all(class, RuleAction::Delay(DurationRange::millis(*millis.start(), *millis.end())))
-    }
-
-    /// Drops the next message of a class.
-    pub fn drop_next(class: MessageClass) -> Filter {
-        Filter { take: Some(1), ..Filter::all(class, RuleAction::Drop) }
-    }
-}
-
 /// Steps that bound messages and latencies.
 pub trait BoundSteps {
-    /// Installs a rule under this name.
-    fn filter(&mut self, name: &str, filter: Filter) -> &mut Plan;
-
     /// Waits for this many milliseconds.
     fn sleep_millis(&mut self, millis: u64) -> &mut Plan;
 
@@ -75,6 +43,9 @@ pub trait BoundSteps {
     /// Expects that a condition holds within this many milliseconds.
     fn expect_soon(&mut self, condition: Condition, millis: u64) -> &mut Plan;
 
+    /// Waits until a condition holds, but at most this many milliseconds.
+    fn wait_for(&mut self, condition: Condition, millis: u64) -> &mut Plan;
+
     /// Expects that a client completes all operations that the script has requested from it so far,
     /// within this many milliseconds.
     fn expect_done(&mut self, client: u32, millis: u64) -> &mut Plan;
@@ -88,12 +59,6 @@ pub trait BoundSteps {
 }
 
 impl BoundSteps for Plan {
-    fn filter(&mut self, name: &str, filter: Filter) -> &mut Plan {
-        let Filter { class, skip, take, action } = filter;
-        let (name, classes, from, to) = (name.into(), vec![class], Selector::All, Selector::All);
-        self.act(Action::Rule { name, from, to, classes, chance: None, skip, take, action })
-    }
-
     fn sleep_millis(&mut self, millis: u64) -> &mut Plan {
         self.sleep(SimDuration::millis(millis))
     }
@@ -116,6 +81,11 @@ impl BoundSteps for Plan {
     fn expect_soon(&mut self, condition: Condition, millis: u64) -> &mut Plan {
         let (within, on_timeout) = (SimDuration::millis(millis), OnTimeout::Violation);
         self.then(Step::Await { condition, within, on_timeout })
+    }
+
+    fn wait_for(&mut self, condition: Condition, millis: u64) -> &mut Plan {
+        let within = SimDuration::millis(millis);
+        self.then(Step::Await { condition, within, on_timeout: OnTimeout::Continue })
     }
 
     fn expect_done(&mut self, client: u32, millis: u64) -> &mut Plan {

@@ -7,8 +7,10 @@
 
 pub use crate::plan::SETTLE;
 
+use crate::kit::bounds::BoundSteps;
 use crate::kit::builder::PlanBuilder;
-use crate::plan::{Action, Client, Condition, FinalPhase, OnTimeout, Plan, Selector, Step};
+use crate::plan::{Action, Client, Condition, FinalPhase, Plan, Selector, Step};
+use labrpc::NodeId;
 use labrpc::sim::{CrashTiming, DiskConditions, DurationRange, Effect, SimDuration};
 
 /// Longer than any election timeout of [`controlled_cluster`].
@@ -21,13 +23,22 @@ pub fn s(n: u32) -> Selector {
 
 /// Selects the servers with these numbers.
 pub fn servers<const N: usize>(numbers: [u32; N]) -> Selector {
-    let all = numbers.into_iter().map(s);
-    all.reduce(Selector::or).unwrap_or(Selector::None)
+    nodes(&numbers.map(NodeId))
+}
+
+/// Selects these servers.
+pub fn nodes(ids: &[NodeId]) -> Selector {
+    ids.iter().copied().map(Selector::Server).reduce(Selector::or).unwrap_or(Selector::None)
 }
 
 /// A client that runs only the operations that [`Plan::invoke`] requests.
 pub fn idle_client(talks_to: Selector) -> Client {
     Client { talks_to, from: SimDuration::ZERO, ops: Vec::new() }
+}
+
+/// A step that commits commands of the usual size through a leader among `via`.
+pub fn commit(count: u32, via: Selector, on: Selector, within: SimDuration) -> Step {
+    Step::Agree { count, size: 16, via, on, within }
 }
 
 /// A cluster with election timeouts of 10 to 20 seconds. A power failure loses every unsynced
@@ -101,12 +112,7 @@ impl ScriptSteps for Plan {
 
     fn boot(&mut self, who: Selector) -> &mut Plan {
         self.restart(who.clone());
-        self.then(Step::Await {
-            condition: Condition::Up(who),
-            within: SimDuration::secs(10),
-            on_timeout: OnTimeout::Violation,
-        })
-        .sleep(SETTLE)
+        self.expect_soon(Condition::Up(who), 10_000).sleep(SETTLE)
     }
 
     fn reconfigure(&mut self, voters: Selector) -> &mut Plan {
@@ -115,11 +121,7 @@ impl ScriptSteps for Plan {
 
     fn await_reconfigured(&mut self) -> &mut Plan {
         let condition = Condition::Reconfigured;
-        self.then(Step::Await {
-            condition,
-            within: SimDuration::secs(20),
-            on_timeout: OnTimeout::Violation,
-        })
+        self.expect_soon(condition, 20_000)
     }
 
     fn recover_majority_first(&mut self) {
@@ -129,11 +131,7 @@ impl ScriptSteps for Plan {
 
     fn await_stored(&mut self, tag: &str, on: Selector) -> &mut Plan {
         let condition = Condition::Stored { tag: tag.into(), on };
-        self.then(Step::Await {
-            condition,
-            within: SimDuration::secs(5),
-            on_timeout: OnTimeout::Violation,
-        })
+        self.expect_soon(condition, 5_000)
     }
 
     fn expect_failures(&mut self, at_most: u32) -> &mut Plan {

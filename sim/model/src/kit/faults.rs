@@ -2,36 +2,13 @@
 
 use crate::kit::builder::PlanBuilder;
 use crate::kit::table::rhythm::{Rhythm, micros};
-use crate::kit::table::{Episode, FaultDraw, FaultProfile, SystemShape, episodes};
+use crate::kit::table::{Episode, SystemShape};
 use crate::plan::{Action, Fault, Plan, Selector};
 use labrpc::sim::{DiskConditions, DurationRange, LatencyTail, NetConditions, SimDuration};
 
 /// Samples one fault of a family, and the action that ends the fault. `None` if no action has to
 /// end it.
 pub type Family = fn(&mut PlanBuilder) -> (Action, Option<Action>);
-
-/// The basic faults for Raft, with their names in [`Plan::sampled`].
-pub const FAMILIES: &[(&str, Family)] = &[
-    ("partitions", |builder| for_raft(builder, episodes::partition)),
-    ("crashes", |builder| for_raft(builder, episodes::crash)),
-    ("crashes at any effect", |builder| for_raft(builder, episodes::crash_at)),
-    ("pauses", |builder| for_raft(builder, episodes::pause)),
-    ("clock jumps", |builder| for_raft(builder, episodes::clock_jump)),
-    ("disks that stall", |builder| for_raft(builder, episodes::stall)),
-    ("leadership transfers", |builder| for_raft(builder, episodes::transfer)),
-];
-
-/// Draws from a row of the table that needs no plan, and begins each fault with one action.
-fn for_raft(
-    builder: &mut PlanBuilder,
-    sample: fn(&mut FaultDraw<'_>) -> Episode,
-) -> (Action, Option<Action>) {
-    let profile = &FaultProfile::all_except(SystemShape::Raft, &[]);
-    let kinds = profile.survives.clone();
-    let plan = &mut Plan::default();
-    let mut episode = sample(&mut FaultDraw { profile, plan, rng: &mut builder.rng, kinds });
-    (episode.begin.remove(0), episode.end.pop())
-}
 
 /// Adds faults of one family, which begin at sampled times within `duration`.
 pub fn add_family(

@@ -68,6 +68,18 @@ pub enum Procedure {
     Cluster(ClusterProcedure),
 }
 
+impl From<RingProcedure> for Procedure {
+    fn from(procedure: RingProcedure) -> Procedure {
+        Procedure::Ring(procedure)
+    }
+}
+
+impl From<ClusterProcedure> for Procedure {
+    fn from(procedure: ClusterProcedure) -> Procedure {
+        Procedure::Cluster(procedure)
+    }
+}
+
 /// Without the store, so that the digest of a run does not depend on the list of stores.
 impl Hash for Procedure {
     fn hash<H: Hasher>(&self, state: &mut H) {

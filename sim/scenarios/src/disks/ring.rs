@@ -1,7 +1,7 @@
 //! The disks of a ring fill. A seed draws the size of the ring, the workload and the way out of
 //! full disks independently of each other.
 
-use super::{Filling, LARGEST_VALUE};
+use super::{Filling, LARGEST_VALUE, PATIENCE_MILLIS};
 use crate::kv::{get, put};
 use crate::ring::story::ring_plan;
 use crate::shard::two_groups::{READER, WRITER};
@@ -16,7 +16,7 @@ use sim_model::{Operator, OperatorCommand, Procedure, RingProcedure};
 use std::ops::RangeInclusive;
 
 /// The clients that write at the same time.
-pub(super) const BURST_CLIENTS: RangeInclusive<u32> = 4..=9;
+const BURST_CLIENTS: RangeInclusive<u32> = 4..=9;
 
 pub(super) fn fill_ring(builder: &mut PlanBuilder) -> Plan {
     let rewrite_bytes = *builder.rng.pick(&[1_000, 8_000, 64 << 10]);
@@ -42,7 +42,7 @@ pub(super) fn fill_ring(builder: &mut PlanBuilder) -> Plan {
     if spares > 0 {
         let quorums = RingQuorums { r: 1, w: *rng.pick(&[2, 3]), sloppy: rng.chance(800_000) };
         plan.sampled.push(format!("{members} members, writes with {quorums}, and {spare} joins"));
-        filling.run(&mut plan, WRITER, KvOp::UseQuorums(quorums));
+        plan.invoke(WRITER, KvOp::UseQuorums(quorums));
         filling.fill(&mut plan, "");
         add_join(&mut plan, &mut rng, spare);
     } else {
@@ -85,20 +85,20 @@ impl Filling {
             plan.act(Action::Disk { who: self.servers.clone(), conditions: slow.clone() });
             for client in BURST_CLIENTS.chain(BURST_CLIENTS) {
                 let value = "v".repeat(rng.in_range(LARGEST_VALUE / 4..=LARGEST_VALUE) as usize);
-                self.run(plan, client, get(&key_of(client)));
-                self.run(plan, client, put(&key_of(client), &value));
+                plan.invoke(client, get(&key_of(client)));
+                plan.invoke(client, put(&key_of(client), &value));
             }
             plan.sleep_millis(rng.in_range(5..=10 + 3 * sync_millis));
             let who = self.servers.clone().any(rng.in_range(1..=3) as u32);
             plan.act(Action::Disk { who, conditions: full.clone() });
             plan.sleep_millis(rng.in_range(50..=500));
             self.resize(plan, self.servers.clone(), self.capacity);
-            BURST_CLIENTS.for_each(|client| self.wait(plan, client));
+            BURST_CLIENTS.for_each(|client| _ = plan.expect_done(client, PATIENCE_MILLIS));
         }
         for key in BURST_CLIENTS.map(key_of) {
-            self.run(plan, READER, get(&key));
-            self.run(plan, READER, KvOp::Delete { key });
+            plan.invoke(READER, get(&key));
+            plan.invoke(READER, KvOp::Delete { key });
         }
-        self.wait(plan, READER);
+        plan.expect_done(READER, PATIENCE_MILLIS);
     }
 }

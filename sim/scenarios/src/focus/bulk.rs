@@ -1,19 +1,9 @@
-//! What the focuses with much data share: their clients, and the faults that make data travel.
+//! What the focuses with much data share: their writes, and the faults that make data travel.
 
 use crate::nemesis::{NemesisSteps, crash, later};
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::kit::builder::PlanBuilder;
-use sim_model::plan::{Action, Client, KvOp, Op, Plan, Selector};
-
-pub(super) fn add_client(plan: &mut Plan, from: SimDuration, ops: Vec<Op>) {
-    plan.clients.push(Client { talks_to: Selector::All, from, ops });
-}
-
-/// Adds a client whose pauses add up to `duration`.
-pub(super) fn add_steady_client(plan: &mut Plan, duration: SimDuration, ops: Vec<KvOp>) {
-    let after = SimDuration::millis(duration.0.as_millis() as u64 / ops.len() as u64);
-    add_client(plan, SimDuration::ZERO, ops.into_iter().map(|op| Op::Kv { after, op }).collect());
-}
+use sim_model::plan::{Action, KvOp, Plan, Selector};
 
 /// Writes a value of about `size` bytes, which `nth` makes unique.
 pub(super) fn put(key: String, nth: u64, size: u64) -> KvOp {

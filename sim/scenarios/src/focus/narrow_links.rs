@@ -3,8 +3,9 @@
 //!
 //! Targets messages without a limit, timers that ignore progress, and the loss of a burst's tail.
 
-use super::bulk::{add_client, make_data_travel, put};
+use super::bulk::{make_data_travel, put};
 use crate::feature::{Feature, Lab};
+use crate::kv::add_client;
 use labrpc::Rng;
 use labrpc::settings;
 use labrpc::sim::SimDuration;

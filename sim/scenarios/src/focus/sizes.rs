@@ -3,8 +3,9 @@
 //! Targets the code for a second page, piece or batch, and what remains when the data fits into
 //! fewer of them again.
 
-use super::bulk::{add_steady_client, make_data_travel, put};
+use super::bulk::{make_data_travel, put};
 use crate::feature::Feature;
+use crate::kv::add_steady_client;
 use crate::nemesis::frequent_snapshots;
 use crate::small_limits;
 use kvapi::{MAX_BATCH_BYTES, MAX_KEY, MAX_VALUE};

@@ -7,6 +7,7 @@ use crate::feature::{Feature, Lab};
 use labrpc::settings;
 use labrpc::sim::{DiskConditions, DurationRange, NetConditions, SimDuration};
 use sim_model::kit::builder::PlanBuilder;
+use sim_model::kit::dsl::commit;
 use sim_model::plan::{Action, Plan, Selector, Step};
 
 pub(super) const FOCUS: Feature = Feature {
@@ -29,13 +30,7 @@ fn install(builder: &mut PlanBuilder, plan: &mut Plan, _: SimDuration) {
     let timeout = plan.knobs.election.min.0;
     let delay = timeout * builder.rng.in_range(2..=5) as u32;
     let slow = |least| DurationRange::of(SimDuration(least), SimDuration(least + least / 10));
-    let agree = |count, on: Selector| Step::Agree {
-        count,
-        size: 16,
-        via: on.clone(),
-        on,
-        within: SimDuration(1_000 * timeout),
-    };
+    let agree = |count, on: Selector| commit(count, on.clone(), on, SimDuration(1_000 * timeout));
     plan.agree(Selector::All);
     plan.act(if builder.rng.chance(650_000) {
         let conditions = DiskConditions { sync: slow(delay), ..plan.disk.clone() };

@@ -4,8 +4,9 @@ use super::load::{Load, Mix};
 use super::{ServiceFaultSteps, get, idle_clients, put};
 use labrpc::sim::SimDuration;
 use sim_model::kit::Scenario;
+use sim_model::kit::bounds::BoundSteps;
 use sim_model::kit::builder::{ELECTION_TIMEOUT, PlanBuilder, unreliable_network};
-use sim_model::plan::{Action, Client, Condition, KvOp, OnTimeout, Op, Plan, Selector, Step};
+use sim_model::plan::{Action, Client, Condition, KvOp, Op, Plan, Selector, Step};
 
 pub const SCENARIOS: &[Scenario] = &[
     Scenario::course(
@@ -314,11 +315,7 @@ fn snapshot_rpc(builder: &mut PlanBuilder) -> Plan {
         .invoke(1, get("b"))
         .invoke(1, get("1"))
         .invoke(1, get("49"));
-    plan.then(Step::Await {
-        condition: Condition::Completed { client: 1, count: 57 },
-        within: SimDuration::secs(60),
-        on_timeout: OnTimeout::Violation,
-    });
+    plan.expect_soon(Condition::Completed { client: 1, count: 57 }, 60_000);
     plan.connect(Selector::All);
     plan
 }

@@ -2,13 +2,14 @@
 //! purpose.
 
 use super::{get, idle_clients, put};
+use crate::messages::every;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::kit::Scenario;
-use sim_model::kit::bounds::{BoundSteps, Filter, LATENCY, steady_cluster};
+use sim_model::kit::bounds::{BoundSteps, LATENCY, steady_cluster};
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::kit::dsl::{SETTLE, ScriptSteps, s};
 use sim_model::plan::{
-    Action, Condition, KvOp, Plan, PlannedOp, PlannedTtl, ReadMode, RuleAction, Selector, Step,
+    Action, Condition, KvOp, Plan, PlannedOp, PlannedTtl, ReadMode, Selector, Step,
 };
 use sim_model::system::MessageClass::{
     Append, AppendReply, ClientReply, ClientRequest, Install, ReadIndex,
@@ -141,7 +142,7 @@ fn deposed_leader(builder: &mut PlanBuilder) -> Plan {
 fn cached_reply(builder: &mut PlanBuilder) -> Plan {
     let mut plan = cluster(builder, &[s(1)]);
     plan.invoke(2, put("k", "1")).await_done(2);
-    plan.filter("reply", Filter::drop_next(ClientReply)).invoke(2, put("k", "2")).sleep(SETTLE);
+    plan.act(every(ClientReply).take(1).lose("reply")).invoke(2, put("k", "2")).sleep(SETTLE);
     // The clerk retries after 500 ms and a pause of 30 ms.
     plan.disconnect(s(1)).expect_done(2, 500).expect_failures(0);
     plan
@@ -152,7 +153,7 @@ fn waiting_reads(builder: &mut PlanBuilder) -> Plan {
     let mut plan = cluster(builder, &[s(2), s(3)]);
     disable_retries(&mut plan);
     // Step 1 of thesis 6.4: a new leader must commit its no-op.
-    plan.filter("acks", Filter::all(AppendReply, RuleAction::Hold)).elect(2);
+    plan.act(every(AppendReply).hold("acks")).elect(2);
     plan.invoke(2, get("k")).sleep_millis(10).release("acks").expect_done(2, 1);
     // Step 4: a follower must apply the entries up to the index of the read.
     plan.hold("entries", Append, s(2), s(3)).invoke(1, put("k", "1")).expect_done(1, 10);
@@ -170,7 +171,7 @@ fn unanswered_read(builder: &mut PlanBuilder) -> Plan {
     disable_retries(&mut plan);
     plan.clients = idle_clients(&[Selector::All, Selector::All, Selector::All]);
     plan.check_one_leader().agree(Selector::All);
-    plan.filter("requests", Filter::all(ReadIndex, RuleAction::Drop));
+    plan.act(every(ReadIndex).lose("requests"));
     for client in 1..=3 {
         plan.invoke(client, read_anywhere(false));
     }
@@ -198,7 +199,7 @@ fn too_many_reads(builder: &mut PlanBuilder) -> Plan {
     plan.knobs.max_pending = Some(2);
     // Completed reads do not count.
     plan.invoke(1, get("k")).invoke(1, get("k")).expect_done(1, 10);
-    plan.filter("acks", Filter::all(AppendReply, RuleAction::Hold)).start_count();
+    plan.act(every(AppendReply).hold("acks")).start_count();
     plan.invoke(1, get("k")).invoke(2, get("k")).sleep_millis(10).expect_sent(ClientReply, 0..=0);
     plan.invoke(3, get("k")).invoke(4, read_anywhere(false)).sleep_millis(10);
     plan.expect_sent(ClientReply, 2..=2).release("acks").await_done(3).await_done(4);
@@ -211,7 +212,7 @@ fn slow_lease(builder: &mut PlanBuilder) -> Plan {
     let mut plan = steady_cluster(builder, 3);
     plan.knobs.reads = ReadMode::Lease;
     plan.clients = idle_clients(&[Selector::All]);
-    plan.filter("distance", Filter::delay(AppendReply, 300..=300));
+    plan.act(every(AppendReply).delay("distance", DurationRange::millis(300, 300)));
     plan.expect_soon(Condition::LeaderAmong(Selector::All), 60_000).sleep_millis(1_000);
     // The client may ask a follower first.
     plan.invoke(1, get("k")).expect_done(1, 5);
@@ -262,7 +263,7 @@ fn ticks(builder: &mut PlanBuilder) -> Plan {
     plan.invoke(1, KvOp::txn([PlannedOp::set("k", "1", PlannedTtl::millis(4_000))])).await_done(1);
     // Each follower gets ten heartbeats and ten ticks, give or take one of each.
     plan.start_count().sleep_millis(2_000).expect_sent(Append, 36..=44);
-    plan.filter("acks", Filter::all(AppendReply, RuleAction::Hold)).start_count();
+    plan.act(every(AppendReply).hold("acks")).start_count();
     // Each follower gets five or six heartbeats, and one tick.
     plan.sleep_millis(1_000).expect_sent(Append, 12..=14).release("acks");
     plan

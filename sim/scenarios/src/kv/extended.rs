@@ -2,12 +2,13 @@
 
 use super::ServiceFaultSteps;
 use super::load::{Load, Mix};
+use crate::nemesis::NemesisSteps;
 use crate::raft::chaos::chaos;
 use labrpc::NodeId;
 use labrpc::sim::SimDuration;
 use sim_model::kit::Scenario;
 use sim_model::kit::builder::{ELECTION_TIMEOUT, PlanBuilder, unreliable_network};
-use sim_model::plan::{Action, Fault, Plan, ReadMode, Selector};
+use sim_model::plan::{Action, Plan, ReadMode, Selector};
 
 pub const SCENARIOS: &[Scenario] = &[
     Scenario::extended(
@@ -57,8 +58,7 @@ fn minority_clients(builder: &mut PlanBuilder) -> Plan {
     plan.clients = Load::of(3, 80).clients(builder, 1);
     for node in 1..=5 {
         let load = Load { talks_to: Selector::s(node), ..Load::of(1, 60) };
-        let first = plan.clients.len() + 1;
-        plan.clients.extend(load.clients(builder, first));
+        plan.clients.extend(load.clients(builder, plan.clients.len() + 1));
     }
     for _ in 0..3 {
         plan.partition_randomly(builder, 3).pause_clients(builder).sleep(ELECTION_TIMEOUT);
@@ -101,8 +101,7 @@ fn reads(builder: &mut PlanBuilder, mode: ReadMode, replica_reads: Option<u32>) 
             talks_to: to,
             ..Load::of(2, 150)
         };
-        let first = plan.clients.len() + 1;
-        plan.clients.extend(load.clients(builder, first));
+        plan.clients.extend(load.clients(builder, plan.clients.len() + 1));
     }
     let old = Selector::bound("old");
     for _ in 0..6 {
@@ -144,14 +143,10 @@ fn kv_chaos(builder: &mut PlanBuilder) -> Plan {
         .clients(builder, 1);
     for _ in 0..builder.rng.below(3) {
         let at = SimDuration::micros(builder.rng.below(12_000_000));
-        plan.faults.push(Fault {
-            at,
-            action: Action::PauseClients(SimDuration::millis(builder.rng.in_range(500..=3_000))),
-        });
+        plan.at(at, Action::PauseClients(SimDuration::millis(builder.rng.in_range(500..=3_000))));
     }
     let pinned =
         Load { talks_to: Selector::s(1), pause: SimDuration::millis(100), ..Load::of(1, 60) };
-    let first = plan.clients.len() + 1;
-    plan.clients.extend(pinned.clients(builder, first));
+    plan.clients.extend(pinned.clients(builder, plan.clients.len() + 1));
     plan
 }

@@ -23,7 +23,7 @@ pub use follower_reads::read_throughput;
 use labrpc::sim::SimDuration;
 use sim_model::kit::builder::{ELECTION_TIMEOUT, PlanBuilder};
 use sim_model::kit::dsl::idle_client;
-use sim_model::plan::{Action, Client, KvOp, Plan, Selector};
+use sim_model::plan::{Action, Client, KvOp, Op, Plan, Selector};
 
 pub(crate) fn get(key: &str) -> KvOp {
     KvOp::Get { key: key.into() }
@@ -31,6 +31,21 @@ pub(crate) fn get(key: &str) -> KvOp {
 
 pub(crate) fn put(key: &str, value: &str) -> KvOp {
     KvOp::Put { key: key.into(), value: value.into() }
+}
+
+pub(crate) fn add_client(plan: &mut Plan, from: SimDuration, ops: Vec<Op>) {
+    plan.clients.push(Client { talks_to: Selector::All, from, ops });
+}
+
+/// Adds a client whose pauses add up to `duration`.
+pub(crate) fn add_steady_client(
+    plan: &mut Plan,
+    duration: SimDuration,
+    ops: Vec<KvOp>,
+) -> &mut Client {
+    let after = SimDuration(duration.0 / ops.len() as u32);
+    let ops = ops.into_iter().map(|op| Op::Kv { after, op }).collect();
+    plan.clients.push_mut(Client { ops, ..idle_client(Selector::All) })
 }
 
 /// Returns one idle client for each selector. The client contacts only the selected servers.

@@ -7,6 +7,7 @@
 use super::{NemesisSteps, later};
 use crate::feature::Feature;
 use labrpc::sim::{DurationRange, SimDuration};
+use sim_model::kit::dsl::nodes;
 use sim_model::plan::{Action, Plan, Selector};
 
 pub(super) const NEMESIS: Feature = Feature {
@@ -43,17 +44,9 @@ fn chain(plan: &mut Plan, at: SimDuration) {
 
 /// Splits each group into two parts. Only the first server of the group can reach both.
 fn bridge(plan: &mut Plan, at: SimDuration) {
-    for nodes in plan.all_groups() {
-        let half = nodes.len().div_ceil(2);
-        let of = |nodes: &[labrpc::NodeId]| {
-            nodes.iter().map(|node| Selector::Server(*node)).reduce(Selector::or)
-        };
-        let (Some(left), Some(right)) =
-            (of(&nodes[1.min(nodes.len())..half.max(1)]), of(&nodes[half..]))
-        else {
-            continue;
-        };
-        plan.at(at, Action::Cut { from: left.clone(), to: right.clone() });
-        plan.at(at, Action::Cut { from: right, to: left });
+    for group in plan.all_groups().iter().filter(|it| it.len() > 2) {
+        let (left, right) = group[1..].split_at((group.len() - 1) / 2);
+        plan.at(at, Action::Cut { from: nodes(left), to: nodes(right) });
+        plan.at(at, Action::Cut { from: nodes(right), to: nodes(left) });
     }
 }

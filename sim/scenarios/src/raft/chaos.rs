@@ -1,10 +1,11 @@
 //! Chaos scenarios: sampled sizes, knobs, networks, disks, and faults, all at once.
 
-use labrpc::NodeId;
+use crate::swarm::conditions::{CLOCK_RATES, DISKS, NETWORK, STOPPING};
+use crate::swarm::conditions::{add_conditions, add_random_faults};
 use labrpc::sim::SimDuration;
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::kit::dsl::ScriptSteps;
-use sim_model::kit::{Requirement, Scenario, faults};
+use sim_model::kit::{Requirement, Scenario};
 use sim_model::plan::{Plan, Selector};
 
 pub const SCENARIOS: &[Scenario] = &[
@@ -31,22 +32,12 @@ pub(crate) fn chaos(builder: &mut PlanBuilder, snapshots: bool) -> Plan {
     } else {
         builder.plan_with_knobs(servers)
     };
-    plan.net = faults::network(builder);
-    plan.disk = faults::disk(builder);
-    if builder.rng.chance(300_000) {
-        for node in 1..=servers {
-            plan.clocks.push((NodeId(node), builder.rng.in_range(700_000..=1_500_000) as u32));
-        }
-    }
+    add_conditions(builder, &mut plan, [(NETWORK, 100), (DISKS, 100), (CLOCK_RATES, 30)]);
     let clients = builder.rng.in_range(2..=6) as u32;
     plan.clients = builder.clients(clients, 100, Selector::All, true);
     plan.clients.extend(builder.clients(1, 100, Selector::s(1), true));
-    // Each family is present in half of the plans, because other faults can hide a bug.
-    for (_, family) in faults::FAMILIES {
-        if builder.rng.chance(500_000) {
-            faults::add_family(builder, &mut plan, *family, DURATION);
-        }
-    }
+    // Each kind is present in half of the plans, because other faults can hide a bug.
+    add_random_faults(builder, &mut plan, DURATION, 500_000, STOPPING);
     plan.sleep(DURATION);
     plan.recover_majority_first();
     plan

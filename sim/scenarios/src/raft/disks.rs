@@ -5,10 +5,10 @@
 use labrpc::sim::{CrashTiming, DiskConditions, DurationRange, Effect, LatencyTail, SimDuration};
 use sim_model::kit::bounds::{BoundSteps, steady_cluster};
 use sim_model::kit::builder::PlanBuilder;
-use sim_model::kit::dsl::{SETTLE, ScriptSteps, controlled_cluster, s};
+use sim_model::kit::dsl::{SETTLE, ScriptSteps, commit, controlled_cluster, s};
 use sim_model::kit::faults::outages;
 use sim_model::kit::{Requirement, Scenario};
-use sim_model::plan::{Action, Condition, Fault, FinalPhase, OnTimeout, Plan, Selector, Step};
+use sim_model::plan::{Action, Condition, Fault, FinalPhase, Plan, Selector, Step};
 use sim_model::system::MessageClass;
 
 pub const SCENARIOS: &[Scenario] = &[
@@ -289,13 +289,7 @@ fn slow_service(builder: &mut PlanBuilder) -> Plan {
             .sleep(SimDuration::millis(builder.rng.in_range(50..=400)));
         plan.connect(away.clone()).sleep(SimDuration::millis(builder.rng.in_range(20..=500)));
     }
-    plan.then(Step::Agree {
-        count: 1,
-        size: 16,
-        via: Selector::All,
-        on: Selector::All,
-        within: SimDuration::secs(30),
-    });
+    plan.then(commit(1, Selector::All, Selector::All, SimDuration::secs(30)));
     plan.final_phase.within = SimDuration::secs(40);
     plan
 }
@@ -323,11 +317,9 @@ fn boot_changed_disk(builder: &mut PlanBuilder, change_disk: fn(Selector) -> Act
     // The log of the server may end after the commit index. These commands move the commit index
     // past that end, so the others need nothing from its disk.
     plan.agree_among(10, victim.clone().not()).act(change_disk(victim.clone()));
-    plan.restart(victim.clone()).sleep(SimDuration::millis(100)).then(Step::Await {
-        condition: Condition::Down(victim.clone()),
-        within: SimDuration::secs(1),
-        on_timeout: OnTimeout::Violation,
-    });
+    plan.restart(victim.clone())
+        .sleep(SimDuration::millis(100))
+        .expect_soon(Condition::Down(victim.clone()), 1_000);
     plan.agree_among(3, victim.not());
     plan
 }

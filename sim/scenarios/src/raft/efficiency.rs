@@ -1,8 +1,9 @@
 //! The efficiency scenarios of Raft. [`sim_model::kit::bounds`] explains their purpose.
 
+use crate::messages::every;
 use labrpc::sim::{CrashTiming, DiskConditions, DurationRange, Effect, SimDuration};
 use sim_model::kit::Scenario;
-use sim_model::kit::bounds::{BoundSteps, Filter, steady_cluster};
+use sim_model::kit::bounds::{BoundSteps, steady_cluster};
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::kit::dsl::{SETTLE, ScriptSteps, s, servers};
 use sim_model::plan::{Action, Condition, Plan, RuleAction, Selector, Step};
@@ -120,7 +121,7 @@ fn window(builder: &mut PlanBuilder) -> Plan {
     let mut plan = steady_cluster(builder, 3);
     plan.knobs.max_inflight = 2;
     plan.knobs.empty_heartbeats = false;
-    plan.elect(1).filter("replies", Filter::all(AppendReply, RuleAction::Hold)).start_count();
+    plan.elect(1).act(every(AppendReply).hold("replies")).start_count();
     stream(&mut plan, 5, LARGE, 2);
     // Two entries for each follower, and less than one more for headers and empty heartbeats.
     plan.sleep_millis(500).expect_bytes(Append, 5 * u64::from(LARGE)).release("replies");
@@ -132,7 +133,7 @@ fn busy(builder: &mut PlanBuilder) -> Plan {
     let mut plan = steady_cluster(builder, 3);
     plan.knobs.max_pending = Some(3);
     plan.elect(1).agree_many(5, 16, Selector::All).start_count();
-    plan.filter("replies", Filter::all(AppendReply, RuleAction::Hold));
+    plan.act(every(AppendReply).hold("replies"));
     stream(&mut plan, 5, 16, 2);
     // Three entries for each follower. The next heartbeat is due much later.
     plan.expect_sent(Append, 6..=6).release("replies").expect_committed("stream", Selector::All);
@@ -212,7 +213,7 @@ fn compact(plan: &mut Plan) {
 
 fn one_snapshot(builder: &mut PlanBuilder) -> Plan {
     let mut plan = lagging_cluster(builder);
-    plan.filter("late", Filter { skip: 15, ..Filter::all(InstallReply, RuleAction::Hold) });
+    plan.act(every(InstallReply).skip(15).hold("late"));
     plan.start_count().restart(s(3));
     plan.expect_soon(Condition::Held { rule: "late".into(), count: 1 }, 300);
     compact(&mut plan);

@@ -4,12 +4,13 @@
 use crate::messages::sent;
 use labrpc::NodeId;
 use labrpc::sim::{DurationRange, LatencyTail, NetConditions, SimDuration};
+use sim_model::kit::bounds::BoundSteps;
 use sim_model::kit::builder::PlanBuilder;
-use sim_model::kit::dsl::ScriptSteps;
+use sim_model::kit::dsl::{ScriptSteps, commit};
 use sim_model::kit::faults::outages;
 use sim_model::kit::waivers::{Expectation, WaivableSteps};
 use sim_model::kit::{Requirement, Scenario};
-use sim_model::plan::{Action, Condition, FinalPhase, OnTimeout, Plan, Selector, Step};
+use sim_model::plan::{Action, Condition, FinalPhase, Plan, Selector, Step};
 use sim_model::system::MessageClass;
 
 pub const SCENARIOS: &[Scenario] = &[
@@ -135,13 +136,7 @@ fn one_way_partition(builder: &mut PlanBuilder) -> Plan {
     // Without check-quorum, a leader that receives nothing keeps sending heartbeats. A follower
     // that cannot send stays a follower.
     plan.sleep(SimDuration::secs(2));
-    let agree = Step::Agree {
-        count: 3,
-        size: 16,
-        via: rest.clone(),
-        on: rest,
-        within: SimDuration::secs(20),
-    };
+    let agree = commit(3, rest.clone(), rest, SimDuration::secs(20));
     plan.expect(Expectation::ProgressUnderPartialCuts, agree);
     plan.sleep(SimDuration::secs(1)).act(Action::Heal).agree(Selector::All);
     plan
@@ -158,13 +153,7 @@ fn bridge(builder: &mut PlanBuilder) -> Plan {
     plan.act(Action::Cut { from: left.clone(), to: right.clone() })
         .act(Action::Cut { from: right, to: left });
     // Every possible leader reaches a majority, which includes the middle server.
-    let agree = Step::Agree {
-        count: 10,
-        size: 16,
-        via: Selector::All,
-        on: middle,
-        within: SimDuration::secs(20),
-    };
+    let agree = commit(10, Selector::All, middle, SimDuration::secs(20));
     plan.expect(Expectation::ProgressUnderPartialCuts, agree);
     plan.sleep(SimDuration::secs(3)).act(Action::Heal).agree(Selector::All);
     plan
@@ -180,13 +169,7 @@ fn ring(builder: &mut PlanBuilder) -> Plan {
         }
     }
     // The leader and its two neighbors are a majority.
-    let agree = Step::Agree {
-        count: 10,
-        size: 16,
-        via: Selector::All,
-        on: Selector::Leader,
-        within: SimDuration::secs(20),
-    };
+    let agree = commit(10, Selector::All, Selector::Leader, SimDuration::secs(20));
     plan.expect(Expectation::ProgressUnderPartialCuts, agree);
     plan.sleep(SimDuration::secs(3)).act(Action::Heal).agree(Selector::All);
     plan
@@ -343,11 +326,7 @@ fn bouncing_leadership(builder: &mut PlanBuilder) -> Plan {
         // Then the first one returns and may lead again.
         plan.bind("one", Selector::Leader).propose(one.clone(), 3, "own").disconnect(one.clone());
         plan.propose(one.clone(), 3, "own");
-        plan.then(Step::Await {
-            condition: Condition::LeaderAmong(one.clone().not()),
-            within: SimDuration::secs(8),
-            on_timeout: OnTimeout::Continue,
-        });
+        plan.wait_for(Condition::LeaderAmong(one.clone().not()), 8_000);
         plan.bind("two", Selector::Leader)
             .propose(two.clone(), 2, "own")
             .sleep(SimDuration::millis(builder.rng.in_range(5..=400)));

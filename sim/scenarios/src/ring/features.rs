@@ -10,7 +10,6 @@ use labrpc::sim::{DurationRange, SimDuration};
 use labrpc::{Rng, settings};
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::kit::dsl::{ScriptSteps, idle_client};
-use sim_model::kit::{FaultProfile, SystemShape, faults};
 use sim_model::plan::{Action, KvOp, Op, Plan, Selector};
 use sim_model::system::MessageClass;
 use sim_model::system::ring::{LWW_PREFIX, RANGES, RingKnobs, RingQuorums};
@@ -216,23 +215,8 @@ fn available_on_both_sides(builder: &mut PlanBuilder, plan: &mut Plan, _: SimDur
     plan.act(Action::Partition(vec![cut])).await_clients().expect_failures(0);
 }
 
-/// Adds some of the common faults, and late objects. `ppm` is the usual chance of each.
-pub(crate) fn add_random_faults(
-    builder: &mut PlanBuilder,
-    plan: &mut Plan,
-    length: SimDuration,
-    ppm: u32,
-) {
-    let profile = FaultProfile::all_except(SystemShape::Ring, &[]);
-    profile.add_some(plan, &mut builder.rng, length, ppm);
-    if builder.rng.chance(ppm) && builder.ring_abilities.safe_collection {
-        faults::add_family(builder, plan, late_objects, length);
-        plan.sampled.push("faults: late objects".into());
-    }
-}
-
 /// Some messages with objects take seconds, so that later writes and collections overtake them.
-fn late_objects(builder: &mut PlanBuilder) -> (Action, Option<Action>) {
+pub(crate) fn late_objects(builder: &mut PlanBuilder) -> (Action, Option<Action>) {
     use MessageClass::{AntiEntropy, Collection, Handoff, ReadRepair, Replicate};
     let classes = [Replicate, Replicate, ReadRepair, Handoff, AntiEntropy, Collection];
     let objects = sent(Selector::All, Selector::All.any(2)).of([*builder.rng.pick(&classes)]);

@@ -1,20 +1,22 @@
 //! The runs in which operators run the procedures of a ring: under faults, two at once,
 //! interrupted and repeated. Each seed tells one of the stories in `operator_stories`.
 
-use super::features::{add_random_faults, sample_clients, sample_quorums};
+use super::features::{sample_clients, sample_quorums};
 use super::load::DURATION;
 use super::losses::sample_storage;
 use super::operator_stories::STORIES;
 use super::story::ring_plan;
 use crate::feature::{Aspect, Feature, Lab};
+use crate::stage::Stage;
+use crate::swarm::conditions::{DISKS, NETWORK, add_conditions, add_random_faults};
 use labrpc::sim::SimDuration;
-use labrpc::{NodeId, Rng, settings};
+use labrpc::{NodeId, settings};
 use sim_model::kit::builder::{PlanBuilder, size_between};
 use sim_model::kit::dsl::idle_client;
 use sim_model::kit::faults;
 use sim_model::plan::{Action, Client, KvOp, Op, Plan, Selector};
 use sim_model::system::ring::{RANGES, RingKnobs, RingQuorums};
-use sim_model::{MoveFailure, Operator, OperatorCommand, Procedure, RingProcedure};
+use sim_model::{MoveFailure, RingProcedure};
 
 pub(crate) const FOCUS: Feature = Feature {
     name: "ring-operators",
@@ -45,7 +47,7 @@ fn draw(builder: &mut PlanBuilder) -> Plan {
     let mut servers = Vec::from_iter((1..plan.servers).map(NodeId));
     builder.rng.shuffle(&mut servers);
     plan.sleep(DURATION);
-    tell(&mut OperatorStage { builder, plan: &mut plan, servers });
+    tell(&mut Stage { builder, plan: &mut plan, servers });
     super::full_disks::add_to_some(builder, &mut plan);
     plan
 }
@@ -89,19 +91,8 @@ fn add_lasting_keys(plan: &mut Plan) {
         .extend([puts, Client { talks_to: Selector::All, from: SimDuration::secs(5), ops }]);
 }
 
-/// What a story adds its operators and faults to.
-pub(super) struct OperatorStage<'a> {
-    pub builder: &'a mut PlanBuilder,
-    pub plan: &'a mut Plan,
-    /// The first members, in a random order.
-    pub servers: Vec<NodeId>,
-}
-
-impl OperatorStage<'_> {
-    pub(super) fn rng(&mut self) -> &mut Rng {
-        &mut self.builder.rng
-    }
-
+/// What the stories about a ring choose from.
+impl Stage<'_> {
     pub(super) fn spare(&self) -> NodeId {
         NodeId(self.plan.servers)
     }
@@ -114,29 +105,6 @@ impl OperatorStage<'_> {
 
     pub(super) fn any_server(&mut self) -> NodeId {
         NodeId(self.builder.rng.in_range(1..=self.plan.servers.into()) as u32)
-    }
-
-    /// One undisturbed attempt, after a pause of up to this many milliseconds.
-    pub(super) fn plain(&mut self, pause: u64, run: RingProcedure) -> OperatorCommand {
-        let after = SimDuration::millis(self.rng().in_range(pause / 2..=pause));
-        OperatorCommand::new(after, Procedure::Ring(run))
-    }
-
-    /// A command that may time out, be interrupted, and be repeated.
-    pub(super) fn rough(&mut self, pause: u64, run: RingProcedure) -> OperatorCommand {
-        let command = self.plain(pause, run);
-        let rng = self.rng();
-        let interruption = SimDuration::millis(size_between(rng, 2, 2_000));
-        OperatorCommand {
-            timeout: SimDuration::millis(*rng.pick(&[300, 2_000, 4_000, 4_000])),
-            interrupt_after: rng.chance(300_000).then_some(interruption),
-            retries: *rng.pick(&[0, 1, 1]),
-            ..command
-        }
-    }
-
-    pub(super) fn add_operator(&mut self, commands: Vec<OperatorCommand>) {
-        self.plan.operators.push(Operator { commands });
     }
 
     pub(super) fn spread(&mut self) -> RingProcedure {
@@ -171,15 +139,8 @@ impl OperatorStage<'_> {
     pub(super) fn add_faults(&mut self, ppm: u32) {
         let builder = &mut *self.builder;
         let plan = &mut *self.plan;
-        if builder.rng.chance(2 * ppm) {
-            plan.net = faults::network(builder);
-            plan.sampled.push("an unreliable network".into());
-        }
-        if builder.rng.chance(600_000) {
-            plan.disk = faults::disk(builder);
-            plan.sampled.push(format!("disks that sync in at most {}", plan.disk.sync.max));
-        }
-        add_random_faults(builder, plan, DURATION, ppm);
+        add_conditions(builder, plan, [(NETWORK, ppm / 5_000), (DISKS, 60)]);
+        add_random_faults(builder, plan, DURATION, ppm, &[]);
         if builder.rng.chance(2 * ppm) {
             faults::add_family(builder, plan, quick_restart, DURATION);
             plan.sampled.push("faults: quick restarts".into());

@@ -2,20 +2,19 @@
 
 use super::features::stale_replicas;
 use super::load::{DURATION, partition};
-use super::operations::OperatorStage;
 use crate::messages::sent;
+use crate::stage::{OperatorStory, Stage, command};
 use labrpc::sim::{DurationRange, SimDuration};
 use labrpc::{NodeId, settings};
 use sim_model::RingProcedure::{Backup, Join, Leave, Remove, Replace, Restore, Spread};
-use sim_model::kit::faults::{add_family, in_sequence};
+use sim_model::kit::dsl::nodes;
+use sim_model::kit::faults::add_family;
 use sim_model::plan::{Action, Client, KvOp, Op, Selector};
 use sim_model::system::MessageClass::{self, AntiEntropy, Handoff, ReadRepair, Replicate};
 use sim_model::system::ring::RingQuorums;
-use sim_model::{MoveFailure, OperatorCommand, Procedure, RingProcedure};
+use sim_model::{MoveFailure, OperatorCommand, RingProcedure};
 
-type TellStory = fn(&mut OperatorStage<'_>);
-
-pub(super) const STORIES: &[(&str, TellStory)] = &[
+pub(super) const STORIES: &[OperatorStory] = &[
     ("any commands, two at once", any_commands),
     ("backups while replicas differ", backups),
     ("members are lost, and removed", lost_members),
@@ -33,20 +32,15 @@ pub(super) const STORIES: &[(&str, TellStory)] = &[
     ("a member falls silent just before a move ends", silent_at_the_end),
 ];
 
-fn selector(servers: &[NodeId]) -> Selector {
-    servers.iter().copied().map(Selector::Server).reduce(Selector::or).unwrap_or(Selector::None)
-}
-
 /// Cuts these servers off for the time before `until`, so that they alone have some writes.
-fn isolate_before(stage: &mut OperatorStage<'_>, servers: &[NodeId], until: u64) {
+fn isolate_before(stage: &mut Stage<'_>, servers: &[NodeId], until: u64) {
     let span = stage.rng().in_range(500..=until.min(2_500));
-    let mut then = in_sequence(&mut stage.plan.faults);
-    then((until - span) * 1_000, Action::Partition(vec![selector(servers)]));
-    then((span + 1) * 1_000, Action::Heal);
+    stage.at(until - span, Action::Partition(vec![nodes(servers)]));
+    stage.at(until + 1, Action::Heal);
 }
 
 /// With W = 1, a procedure refuses to give up any server.
-fn need_two_copies(stage: &mut OperatorStage<'_>) {
+fn need_two_copies(stage: &mut Stage<'_>) {
     let quorums = &mut stage.plan.knobs.ring.quorums;
     if quorums.w == 1 {
         quorums.w = 2;
@@ -54,7 +48,7 @@ fn need_two_copies(stage: &mut OperatorStage<'_>) {
     }
 }
 
-fn calm_day(stage: &mut OperatorStage<'_>) {
+fn calm_day(stage: &mut Stage<'_>) {
     let accept_loss = stage.plan.knobs.ring.quorums.w == 1;
     let replaced = stage.servers[0];
     let gone = stage.dispensable()[0];
@@ -86,7 +80,7 @@ fn calm_day(stage: &mut OperatorStage<'_>) {
     stage.add_operator(commands);
 }
 
-fn any_commands(stage: &mut OperatorStage<'_>) {
+fn any_commands(stage: &mut Stage<'_>) {
     for _ in 0..2 {
         let mut commands = Vec::new();
         for _ in 0..stage.rng().in_range(2..=4) {
@@ -100,7 +94,7 @@ fn any_commands(stage: &mut OperatorStage<'_>) {
     stage.add_faults(120_000);
 }
 
-fn any_command(stage: &mut OperatorStage<'_>) -> OperatorCommand {
+fn any_command(stage: &mut Stage<'_>) -> OperatorCommand {
     let dispensable = [stage.dispensable(), vec![stage.spare()]].concat();
     let any = stage.any_server();
     let server = *stage.rng().pick(&dispensable);
@@ -121,7 +115,7 @@ fn any_command(stage: &mut OperatorStage<'_>) -> OperatorCommand {
     OperatorCommand { cut_from, ..stage.rough(2_000, run) }
 }
 
-fn backups(stage: &mut OperatorStage<'_>) {
+fn backups(stage: &mut Stage<'_>) {
     for _ in 0..2 {
         let mut commands = Vec::new();
         for _ in 0..4 {
@@ -150,14 +144,14 @@ fn backups(stage: &mut OperatorStage<'_>) {
     } else {
         // Only the side that the last backup cannot reach has its own writes.
         let side = stage.servers[..2].to_vec();
-        in_sequence(&mut stage.plan.faults)(1_500_000, Action::Partition(vec![selector(&side)]));
+        stage.at(1_500, Action::Partition(vec![nodes(&side)]));
         let last = OperatorCommand { cut_from: side, ..stage.rough(10_000, Backup { r: None }) };
         stage.add_operator(vec![last]);
     }
     stage.add_faults(80_000);
 }
 
-fn lost_members(stage: &mut OperatorStage<'_>) {
+fn lost_members(stage: &mut Stage<'_>) {
     let mut lost = stage.dispensable();
     match stage.rng().below(8) {
         0 => lost.push(stage.servers[0]),
@@ -168,8 +162,8 @@ fn lost_members(stage: &mut OperatorStage<'_>) {
     if stage.rng().chance(600_000) {
         isolate_before(stage, &lost, at);
     }
-    let crash = Action::Crash { who: selector(&lost), power: true };
-    in_sequence(&mut stage.plan.faults)(at * 1_000, crash);
+    let crash = Action::Crash { who: nodes(&lost), power: true };
+    stage.at(at, crash);
     let remove = |servers: &[NodeId], accept_loss| Remove { servers: servers.into(), accept_loss };
     let first = stage.rough(0, remove(&lost[..1], false));
     let mut commands = vec![OperatorCommand { after: SimDuration::millis(at + 10), ..first }];
@@ -189,7 +183,7 @@ fn lost_members(stage: &mut OperatorStage<'_>) {
 
 /// Two servers alone have a write. Both are given up: together, or one before the other has passed
 /// the write on.
-fn second_loss(stage: &mut OperatorStage<'_>) {
+fn second_loss(stage: &mut Stage<'_>) {
     need_two_copies(stage);
     let (key, [one, other]) = choose_holders(stage);
     let at = stage.rng().in_range(2_000..=5_000);
@@ -197,10 +191,8 @@ fn second_loss(stage: &mut OperatorStage<'_>) {
     let talks_to = Selector::Server(one);
     let from = SimDuration::millis(at - 480);
     stage.plan.clients.push(Client { talks_to, from, ops: vec![put] });
-    let mut then = in_sequence(&mut stage.plan.faults);
-    then(300_000, withhold_objects(&[one, other]));
-    then((at - 300) * 1_000, Action::Crash { who: Selector::Server(other), power: true });
-    drop(then);
+    stage.at(300, withhold_objects(&[one, other]));
+    stage.at(at, Action::Crash { who: Selector::Server(other), power: true });
     isolate_before(stage, &[one, other], at);
     let remove = |servers: &[NodeId]| Remove { servers: servers.into(), accept_loss: false };
     let runs = match stage.rng().below(6) {
@@ -208,21 +200,21 @@ fn second_loss(stage: &mut OperatorStage<'_>) {
         3 | 4 => vec![remove(&[other]), remove(&[one])],
         _ => vec![stage.replace(other), stage.replace(one)],
     };
-    let command = |(run, after): (RingProcedure, u64)| {
+    let timed = |(run, after): (RingProcedure, u64)| {
         let is_removed = matches!(&run, Remove { servers, .. } if servers.contains(&one));
         OperatorCommand {
             cut_from: Vec::from_iter(is_removed.then_some(one)),
             timeout: SimDuration::secs(2),
-            ..OperatorCommand::new(SimDuration::millis(after), Procedure::Ring(run))
+            ..command(after, run)
         }
     };
-    stage.add_operator(runs.into_iter().zip([at + 10, 50]).map(command).collect());
+    stage.add_operator(runs.into_iter().zip([at + 10, 50]).map(timed).collect());
     stage.add_faults(30_000);
 }
 
 /// A key, and two servers that can be a quorum for it: two homes, or two servers of one zone. The
 /// ring grows until N members remain without them.
-fn choose_holders(stage: &mut OperatorStage<'_>) -> (String, [NodeId; 2]) {
+fn choose_holders(stage: &mut Stage<'_>) -> (String, [NodeId; 2]) {
     let key = format!("held{}", stage.rng().below(100));
     let is_sloppy = stage.rng().chance(400_000);
     let plan = &mut *stage.plan;
@@ -240,12 +232,12 @@ fn choose_holders(stage: &mut OperatorStage<'_>) -> (String, [NodeId; 2]) {
 
 /// These servers take part in writes, but no background work brings their objects to others.
 fn withhold_objects(servers: &[NodeId]) -> Action {
-    sent(selector(servers), Selector::All).of([ReadRepair, Handoff, AntiEntropy]).lose("withheld")
+    sent(nodes(servers), Selector::All).of([ReadRepair, Handoff, AntiEntropy]).lose("withheld")
 }
 
 /// Few keys fit into a handoff, and nothing else brings a key to its new home. Each read asks only
 /// one home, so it shows if that one lacks the key.
-fn slow_move(stage: &mut OperatorStage<'_>) {
+fn slow_move(stage: &mut Stage<'_>) {
     let window = stage.rng().in_range(160..=600);
     let at = stage.rng().in_range(2_000..=3_000);
     stage.plan.set(settings::RING_HANDOFF_BYTES.name, window);
@@ -265,35 +257,32 @@ fn slow_move(stage: &mut OperatorStage<'_>) {
     let one = Selector::Server(late);
     let others = Selector::Server(late).not();
     let repairs = sent(Selector::All, Selector::All).of([ReadRepair, AntiEntropy]);
-    let mut then = in_sequence(&mut stage.plan.faults);
-    then(at * 1_000, repairs.lose("no repairs"));
+    stage.at(at, repairs.lose("no repairs"));
     let runs = if kind < 2 {
         // The new home is away so long that it counts as dead.
-        then(0, sent(Selector::All, Selector::All).of([Handoff]).lose("held"));
-        then(900_000, Action::DisconnectFromServers(Selector::Server(spare)));
-        then(0, Action::RemoveRule("held".into()));
-        then(span * 1_000, Action::Heal);
+        stage.at(at, sent(Selector::All, Selector::All).of([Handoff]).lose("held"));
+        stage.at(at + 900, Action::DisconnectFromServers(Selector::Server(spare)));
+        stage.at(at + 900, Action::RemoveRule("held".into()));
+        stage.at(at + 900 + span, Action::Heal);
         vec![join(16)]
     } else {
         // All members but one have sent their keys when the move changes. Then they are slow.
-        then(0, sent(one, Selector::All).of([Handoff]).lose("held"));
-        then(2_000_000, sent(others, Selector::All).of([Handoff]).lose("slow"));
-        then(500_000, Action::RemoveRule("held".into()));
-        then(span * 1_000, Action::RemoveRule("slow".into()));
+        stage.at(at, sent(one, Selector::All).of([Handoff]).lose("held"));
+        stage.at(at + 2_000, sent(others, Selector::All).of([Handoff]).lose("slow"));
+        stage.at(at + 2_500, Action::RemoveRule("held".into()));
+        stage.at(at + 2_500 + span, Action::RemoveRule("slow".into()));
         let removal = Remove { servers: vec![leaving], accept_loss: true };
         vec![join(2), if kind == 2 { removal } else { join(32) }]
     };
-    drop(then);
     for (run, millis) in runs.into_iter().zip([at, at + 2_100]) {
         let cut_from = Vec::from_iter(matches!(run, Remove { .. }).then_some(leaving));
-        let command = OperatorCommand::new(SimDuration::millis(millis), Procedure::Ring(run));
         let timeout = SimDuration::secs(9);
-        stage.add_operator(vec![OperatorCommand { cut_from, timeout, ..command }]);
+        stage.add_operator(vec![OperatorCommand { cut_from, timeout, ..command(millis, run) }]);
     }
 }
 
 /// The member has done its part, so the move ends without it. It does not learn that for long.
-fn silent_at_the_end(stage: &mut OperatorStage<'_>) {
+fn silent_at_the_end(stage: &mut Stage<'_>) {
     let at = stage.rng().in_range(2_000..=3_000);
     let silent = stage.servers[0];
     let slow = stage.servers[1];
@@ -303,18 +292,16 @@ fn silent_at_the_end(stage: &mut OperatorStage<'_>) {
     };
     let who = Selector::Server(silent);
     let span = stage.rng().in_range(3_000..=6_000);
-    let mut then = in_sequence(&mut stage.plan.faults);
-    then(at * 1_000, sent(Selector::Server(sender), Selector::All).of([Handoff]).lose("held"));
-    then(2_500_000, Action::Pause(who.clone()));
-    then(0, Action::RemoveRule("held".into()));
-    then(span * 1_000, Action::Resume(who));
-    drop(then);
-    let command = OperatorCommand::new(SimDuration::millis(at), Procedure::Ring(run));
-    stage.add_operator(vec![OperatorCommand { timeout: SimDuration::secs(11), ..command }]);
+    stage.at(at, sent(Selector::Server(sender), Selector::All).of([Handoff]).lose("held"));
+    stage.at(at + 2_500, Action::Pause(who.clone()));
+    stage.at(at + 2_500, Action::RemoveRule("held".into()));
+    stage.at(at + 2_500 + span, Action::Resume(who));
+    stage
+        .add_operator(vec![OperatorCommand { timeout: SimDuration::secs(11), ..command(at, run) }]);
     stage.add_faults(30_000);
 }
 
-fn replacements(stage: &mut OperatorStage<'_>) {
+fn replacements(stage: &mut Stage<'_>) {
     let one = stage.servers[0];
     let other = stage.servers[1];
     if stage.rng().chance(700_000) {
@@ -329,21 +316,19 @@ fn replacements(stage: &mut OperatorStage<'_>) {
         isolate_before(stage, &[one, other], at);
     }
     let who = Selector::Server(other);
-    let mut then = in_sequence(&mut stage.plan.faults);
     if kind < 3 {
-        let crashed = if kind < 2 { selector(&[one, other]) } else { who.clone() };
-        then(at * 1_000, Action::Crash { who: crashed, power: true });
-        then(0, Action::Wipe { who: who.clone(), safely: false });
+        let crashed = if kind < 2 { nodes(&[one, other]) } else { who.clone() };
+        stage.at(at, Action::Crash { who: crashed, power: true });
+        stage.at(at, Action::Wipe { who: who.clone(), safely: false });
     }
     if kind == 1 {
         // It looks healthy, but lacks what it has shared with the stopped server.
-        then(50_000, Action::Restart(who));
+        stage.at(at + 50, Action::Restart(who));
     }
-    drop(then);
     // This one can know that it must fail, so it must stop nothing.
     let unmovable_files = Some(MoveFailure::Foreseeable);
-    let hopeless = Procedure::Ring(Replace { server: one, accept_loss: true, unmovable_files });
-    let mut commands = vec![OperatorCommand::new(SimDuration::millis(400), hopeless)];
+    let hopeless = Replace { server: one, accept_loss: true, unmovable_files };
+    let mut commands = vec![command(400, hopeless)];
     for (pause, server) in [(4_600, one), (20, other), (20, stage.servers[2]), (20, one)] {
         let replacement = stage.replace(server);
         commands.push(stage.rough(pause, replacement));
@@ -357,7 +342,7 @@ fn replacements(stage: &mut OperatorStage<'_>) {
 }
 
 /// Each operator finds all servers up. Between them, they may empty every copy of a key.
-fn replacements_at_once(stage: &mut OperatorStage<'_>) {
+fn replacements_at_once(stage: &mut Stage<'_>) {
     need_two_copies(stage);
     let at = stage.rng().in_range(2_000..=8_000);
     let n = stage.plan.knobs.ring.n as usize;
@@ -375,7 +360,7 @@ fn replacements_at_once(stage: &mut OperatorStage<'_>) {
 
 /// Each key has its other homes in the other zones, so they alone satisfy a scan. Backups follow
 /// each other closely when the hints return.
-fn isolated_zone(stage: &mut OperatorStage<'_>) {
+fn isolated_zone(stage: &mut Stage<'_>) {
     let knobs = &mut stage.plan.knobs.ring;
     (knobs.zones, knobs.quorums) = (knobs.n, RingQuorums { r: knobs.n - 1, w: 2, sloppy: true });
     stage.plan.sampled.push(format!("instead: {} zones, {}", knobs.zones, knobs.quorums));
@@ -383,15 +368,10 @@ fn isolated_zone(stage: &mut OperatorStage<'_>) {
     let zone = Vec::from_iter(stage.servers.iter().copied().filter(in_zone));
     let from = stage.rng().in_range(200..=2_000);
     let span = stage.rng().in_range(5_000..=8_000);
-    let mut then = in_sequence(&mut stage.plan.faults);
-    then(from * 1_000, Action::Partition(vec![selector(&zone)]));
-    then(span * 1_000, Action::Heal);
-    drop(then);
-    let backup = |after| {
-        let run = Procedure::Ring(Backup { r: None });
-        let timeout = SimDuration::millis(1_500);
-        OperatorCommand { timeout, ..OperatorCommand::new(SimDuration::millis(after), run) }
-    };
+    stage.at(from, Action::Partition(vec![nodes(&zone)]));
+    stage.at(from + span, Action::Heal);
+    let timeout = SimDuration::millis(1_500);
+    let backup = |after| OperatorCommand { timeout, ..command(after, Backup { r: None }) };
     stage.add_operator(vec![OperatorCommand {
         cut_from: zone.clone(),
         ..backup(from + span - 1_500)
@@ -401,29 +381,27 @@ fn isolated_zone(stage: &mut OperatorStage<'_>) {
     }
     if stage.rng().chance(600_000) {
         // The fallbacks get the request for a page long after the homes have answered it.
-        let action = sent(Selector::All, selector(&zone))
+        let action = sent(Selector::All, nodes(&zone))
             .of([MessageClass::ClientRequest])
             .delay("slow requests", DurationRange::millis(700, 1_000));
-        in_sequence(&mut stage.plan.faults)((from + span - 1_000) * 1_000, action);
+        stage.at(from + span - 1_000, action);
     }
     stage.add_faults(60_000);
 }
 
 /// Keys are deleted only while the server is away, so no collection marks its old disk as outdated.
-fn rejoin(stage: &mut OperatorStage<'_>) {
+fn rejoin(stage: &mut Stage<'_>) {
     let server = stage.servers[0];
     let is_kept = stage.plan.clients.len() - 1;
     for client in &mut stage.plan.clients[..is_kept] {
         client.ops.retain(|op| !matches!(op, Op::Kv { op: KvOp::Delete { .. }, .. }));
     }
     let who = || Selector::Server(server);
-    let back = stage.rng().in_range(6_000_000..=10_000_000);
-    let mut then = in_sequence(&mut stage.plan.faults);
-    then(1_400_000, Action::TakeImage { who: who(), name: "member".into() });
-    then(back, Action::Crash { who: who(), power: true });
-    then(0, Action::RollBack { who: who(), to: "member".into(), safely: false });
-    then(100_000, Action::Restart(who()));
-    drop(then);
+    let back = stage.rng().in_range(7_400..=11_400);
+    stage.at(1_400, Action::TakeImage { who: who(), name: "member".into() });
+    stage.at(back, Action::Crash { who: who(), power: true });
+    stage.at(back, Action::RollBack { who: who(), to: "member".into(), safely: false });
+    stage.at(back + 100, Action::Restart(who()));
     let leave = Leave { server };
     let join = Join { server, virtual_nodes: 16 };
     for (millis, run) in [(1_500, leave), (7_000, join)] {
@@ -433,13 +411,11 @@ fn rejoin(stage: &mut OperatorStage<'_>) {
     stage.add_faults(40_000);
 }
 
-fn disaster(stage: &mut OperatorStage<'_>) {
+fn disaster(stage: &mut Stage<'_>) {
     let at = stage.rng().in_range(7_000..=13_000);
-    let mut then = in_sequence(&mut stage.plan.faults);
-    then(at * 1_000, Action::Crash { who: Selector::All, power: true });
-    then(0, Action::Wipe { who: Selector::All, safely: false });
-    then(100_000, Action::Restart(Selector::All));
-    drop(then);
+    stage.at(at, Action::Crash { who: Selector::All, power: true });
+    stage.at(at, Action::Wipe { who: Selector::All, safely: false });
+    stage.at(at + 100, Action::Restart(Selector::All));
     let backups =
         vec![stage.rough(3_000, Backup { r: None }), stage.rough(5_000, Backup { r: None })];
     stage.add_operator(backups);
@@ -451,10 +427,9 @@ fn disaster(stage: &mut OperatorStage<'_>) {
         // The restore has seen that the ring is empty, but its writes find no quorum.
         let rule = "no copies";
         let span = stage.rng().in_range(1_200..=3_000);
-        let mut then = in_sequence(&mut stage.plan.faults);
         let copies = sent(Selector::All, Selector::All).of([Replicate, Handoff, AntiEntropy]);
-        then(at * 1_000, copies.lose(rule));
-        then(span * 1_000, Action::RemoveRule(rule.into()));
+        stage.at(at, copies.lose(rule));
+        stage.at(at + span, Action::RemoveRule(rule.into()));
     }
     stage.add_faults(120_000);
 }

@@ -5,12 +5,13 @@
 
 use super::two_groups::{AssignSteps, G2, G3, READER, WRITER, get_in, put_in, two_groups};
 use super::{AdministratorSteps, join, leave};
-use labrpc::sim::SimDuration;
+use crate::messages::every;
+use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::kit::Scenario;
-use sim_model::kit::bounds::{BoundSteps, Filter};
+use sim_model::kit::bounds::BoundSteps;
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::kit::dsl::{ScriptSteps, s, servers};
-use sim_model::plan::{Action, Condition, KvOp, Plan, RuleAction, Selector};
+use sim_model::plan::{Action, Condition, KvOp, Plan, Selector};
 use sim_model::system::MessageClass::{ClientReply, ClientRequest, ServiceReply, ServiceRequest};
 
 pub const SCENARIOS: &[Scenario] = &[
@@ -97,7 +98,9 @@ fn fill(plan: &mut Plan) {
 fn pipeline(builder: &mut PlanBuilder) -> Plan {
     let mut plan = two_groups(builder, 1);
     fill(&mut plan);
-    plan.filter("distance", Filter::delay(ServiceReply, 20..=30)).start_count().assign(0, G3);
+    plan.act(every(ServiceReply).delay("distance", DurationRange::millis(20, 30)))
+        .start_count()
+        .assign(0, G3);
     // 100 ms until the new owner knows the configuration, 30 ms until the old owner has adopted it,
     // and at most 33 ms for the first piece, for each of five windows, and for the deletion. The
     // new owner may ask up to three times before the shard is frozen.
@@ -111,14 +114,14 @@ fn window(builder: &mut PlanBuilder) -> Plan {
     fill(&mut plan);
     freeze(&mut plan);
     // The first piece tells the size of the shard. Then the new owner requests a window of eight.
-    plan.filter("pieces", Filter { skip: 1, ..Filter::all(ServiceReply, RuleAction::Hold) });
+    plan.act(every(ServiceReply).skip(1).hold("pieces"));
     plan.start_count().release("first piece").expect_sent(ServiceRequest, 8..=8).release("pieces");
     plan
 }
 
 /// G2 freezes shard 0. The rule `first piece` holds the requests of G3.
 fn freeze(plan: &mut Plan) {
-    plan.filter("first piece", Filter::all(ServiceRequest, RuleAction::Hold));
+    plan.act(every(ServiceRequest).hold("first piece"));
     plan.assign(0, G3).sleep_millis(250);
 }
 
@@ -134,7 +137,8 @@ fn minority(builder: &mut PlanBuilder) -> Plan {
 fn slow_source(builder: &mut PlanBuilder) -> Plan {
     let mut plan = two_groups(builder, 1);
     freeze(&mut plan);
-    plan.filter("distance", Filter::delay(ServiceReply, 700..=700)).release("first piece");
+    plan.act(every(ServiceReply).delay("distance", DurationRange::millis(700, 700)))
+        .release("first piece");
     // Requests time out after 500 ms for a second. Then the timeout doubles.
     plan.invoke(READER, get_in(0)).expect_done(READER, 2_500).expect_failures(0);
     plan
@@ -211,7 +215,7 @@ fn known_leader(builder: &mut PlanBuilder) -> Plan {
 
 fn slow_replies(builder: &mut PlanBuilder) -> Plan {
     let mut plan = two_groups(builder, 3);
-    plan.filter("distance", Filter::delay(ClientReply, 400..=400));
+    plan.act(every(ClientReply).delay("distance", DurationRange::millis(400, 400)));
     // Two requests each to the controller and to the group: the first may reach a follower.
     plan.invoke(READER, get_in(0)).expect_done(READER, 1_700).expect_failures(0);
     plan
@@ -238,7 +242,7 @@ fn short_deadline(builder: &mut PlanBuilder) -> Plan {
     read_twice(plan.crash(Selector::Group(G2)));
     // Now the known group works, and the controller does not.
     plan.expect_failures(1).crash(Selector::Group(1));
-    read_twice(plan.filter("reply", Filter::drop_next(ClientReply)));
+    read_twice(plan.act(every(ClientReply).take(1).lose("reply")));
     plan.expect_failures(2);
     plan
 }
@@ -246,7 +250,7 @@ fn short_deadline(builder: &mut PlanBuilder) -> Plan {
 fn cached_reply(builder: &mut PlanBuilder) -> Plan {
     let mut plan = two_groups(builder, 3);
     plan.invoke(WRITER, put_in(0, "0")).await_done(WRITER);
-    plan.filter("reply", Filter::drop_next(ClientReply)).invoke(WRITER, put_in(0, "1"));
+    plan.act(every(ClientReply).take(1).lose("reply")).invoke(WRITER, put_in(0, "1"));
     // The clerk tries each of the three servers for 500 ms before it returns to the leader.
     plan.sleep_millis(50).crash(Selector::Group(G2).and(Selector::Followers));
     plan.expect_done(WRITER, 1_600).expect_failures(0);

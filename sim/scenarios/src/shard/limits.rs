@@ -4,7 +4,8 @@
 use super::two_groups::{READER, WRITER, get_in, key_of, put_in, two_groups};
 use super::{AdministratorSteps, join, move_shard, query};
 use crate::kv::limits::probe_sizes;
-use sim_model::kit::bounds::{BoundSteps, Filter};
+use crate::messages::every;
+use sim_model::kit::bounds::BoundSteps;
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::kit::dsl::{ScriptSteps, idle_client};
 use sim_model::kit::{Requirement, Scenario};
@@ -57,7 +58,7 @@ fn retry_after_eviction(builder: &mut PlanBuilder) -> Plan {
     plan.knobs.max_sessions = 1;
     let append = |value: &str| KvOp::Append { key: key_of(0), value: value.into() };
     plan.invoke(WRITER, put_in(0, "0;")).await_done(WRITER);
-    plan.filter("reply", Filter::drop_next(MessageClass::ClientReply));
+    plan.act(every(MessageClass::ClientReply).take(1).lose("reply"));
     plan.invoke(WRITER, append("1;")).sleep_millis(50).invoke(READER, append("2;"));
     plan.await_done(WRITER).invoke(READER, get_in(0)).await_done(READER);
     plan

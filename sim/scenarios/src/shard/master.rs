@@ -1,6 +1,7 @@
 //! Shard controller: part 4A of the course, and extended scenarios.
 
 use super::{AdministratorSteps, QUERY_LATEST, join, leave, move_shard, query};
+use crate::kv::add_client;
 use crate::raft::chaos::chaos;
 use labrpc::sim::SimDuration;
 use sim_model::kit::Scenario;
@@ -39,7 +40,7 @@ pub const SCENARIOS: &[Scenario] = &[
         |builder| {
             let mut plan = chaos(builder, false);
             plan.knobs.snapshot_bytes = *builder.rng.pick(&[None, Some(300), Some(1_000)]);
-            plan.clients = clients(builder, 5, 40);
+            plan.clients = clients(builder, 5, 40, SimDuration::millis(60));
             plan
         },
     ),
@@ -92,11 +93,7 @@ fn multi(builder: &mut PlanBuilder) -> Plan {
         let (one, other) = (client * 10, client * 10 + 1);
         let ops = [join(&[one, other]), QUERY_LATEST, leave(&[other]), QUERY_LATEST]
             .map(|op| Op::Kv { after: SimDuration::ZERO, op });
-        plan.clients.push(Client {
-            talks_to: Selector::All,
-            from: ELECTION_TIMEOUT,
-            ops: ops.into(),
-        });
+        add_client(&mut plan, ELECTION_TIMEOUT, ops.into());
     }
     plan.then(Step::AwaitClients { within: SimDuration::secs(60) });
     let first: Vec<u32> = (1..=5).map(|client| client * 10).collect();
@@ -105,13 +102,8 @@ fn multi(builder: &mut PlanBuilder) -> Plan {
     plan
 }
 
-/// Returns clients with random operations on the controller.
-fn clients(builder: &mut PlanBuilder, count: u32, ops: u32) -> Vec<Client> {
-    clients_with_pause(builder, count, ops, SimDuration::millis(60))
-}
-
-/// Like `clients`, with the given maximum pause before each operation.
-pub(crate) fn clients_with_pause(
+/// Returns clients with random operations on the controller, and this longest pause before each operation.
+pub(crate) fn clients(
     builder: &mut PlanBuilder,
     count: u32,
     ops: u32,
@@ -148,7 +140,7 @@ fn random_operation(builder: &mut PlanBuilder) -> KvOp {
 }
 
 fn crowd(builder: &mut PlanBuilder, mut plan: Plan, count: u32) -> Plan {
-    plan.clients = clients(builder, count, 40);
+    plan.clients = clients(builder, count, 40, SimDuration::millis(60));
     plan.clients.insert(0, idle_client(Selector::All));
     plan.sleep(ELECTION_TIMEOUT).then(Step::AwaitClients { within: SimDuration::secs(300) });
     // The check that compares consecutive configurations needs clients that read them.

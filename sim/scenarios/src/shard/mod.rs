@@ -16,7 +16,7 @@ pub(crate) mod two_groups;
 
 pub use scale::{MOVES_AT, one_move, throughput};
 
-pub(crate) use master::clients_with_pause as controller_clients;
+pub(crate) use master::clients as controller_clients;
 
 use sim_model::plan::{KvOp, Plan};
 

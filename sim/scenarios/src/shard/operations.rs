@@ -6,16 +6,16 @@ use crate::feature::{Aspect, Feature, Lab};
 use crate::kv::load::{Load, Mix};
 use crate::messages::sent;
 use crate::raft::membership::enable_requirements;
+use crate::stage::{OperatorStory, Stage, command};
+use crate::swarm::conditions::{DISKS, NETWORK, STOPPING, add_conditions, add_random_faults};
 use labrpc::sim::{DurationRange, SimDuration};
 use labrpc::{NodeId, Rng, settings};
 use sim_model::kit::builder::{PlanBuilder, size_between};
 use sim_model::kit::dsl::{ScriptSteps, idle_client, s};
-use sim_model::kit::faults;
 use sim_model::plan::{
-    Action, Client, Engines, Fault, Knobs, KvOp, MessageClass, Op, Plan, Selector, Trigger,
-    TriggerEvent,
+    Action, Client, Engines, Knobs, KvOp, MessageClass, Op, Plan, Selector, Trigger, TriggerEvent,
 };
-use sim_model::{ClusterProcedure, Operator, OperatorCommand, Procedure};
+use sim_model::{ClusterProcedure, OperatorCommand};
 
 pub(crate) const FOCUS: Feature = Feature {
     name: "cluster-operators",
@@ -37,10 +37,7 @@ const CALM: u64 = 2_500;
 const LASTING_KEYS: u64 = 50;
 const DELETED_KEYS: u64 = 10;
 
-/// What a story is about, and the function that adds it to a plan.
-type ClusterStory = (&'static str, fn(&mut ClusterStage<'_>));
-
-const STORIES: [ClusterStory; 6] = [
+const STORIES: [OperatorStory; 6] = [
     ("members change", members),
     ("groups join and leave", handovers),
     ("members change right after a crash", change_after_crash),
@@ -50,7 +47,7 @@ const STORIES: [ClusterStory; 6] = [
 ];
 
 /// These change nothing that a story relies on.
-const COMPANIONS: [ClusterStory; 2] =
+const COMPANIONS: [OperatorStory; 2] =
     [("backups, scans and restores", backups), ("watchers", watchers)];
 
 fn draw(builder: &mut PlanBuilder) -> Plan {
@@ -77,7 +74,7 @@ fn draw(builder: &mut PlanBuilder) -> Plan {
     plan.final_phase.core = plan.default_core_servers();
     plan.sampled.push(format!("operators: {about}"));
     add_clients(builder, &mut plan);
-    let mut stage = ClusterStage { builder, plan: &mut plan };
+    let mut stage = Stage { builder, plan: &mut plan, servers: Vec::new() };
     let joins = [2, 3].map(|group| OperatorCommand {
         retries: 2,
         ..stage.plain(200, ClusterProcedure::Join { group, force: false })
@@ -92,7 +89,7 @@ fn draw(builder: &mut PlanBuilder) -> Plan {
         let mix = Mix { scan: 0, ..Mix::ALL };
         add_transactions_across_shards(stage.builder, stage.plan, DURATION, mix);
     }
-    stage.add_faults();
+    stage.add_faults_after_calm();
     tell(&mut stage);
     let mut rng = stage.builder.separate_rng("disaster");
     let has_disaster = rng.chance(250_000);
@@ -123,7 +120,7 @@ fn add_clients(builder: &mut PlanBuilder, plan: &mut Plan) {
     plan.clients.extend([client(puts.collect()), client(deletes.collect())]);
 }
 
-fn backups(stage: &mut ClusterStage<'_>) {
+fn backups(stage: &mut Stage<'_>) {
     let mut commands = Vec::new();
     for _ in 0..3 {
         let partial = stage.rng().chance(300_000);
@@ -140,7 +137,7 @@ fn backups(stage: &mut ClusterStage<'_>) {
 }
 
 /// The join must be refused, or else work.
-fn reused_number(stage: &mut ClusterStage<'_>) {
+fn reused_number(stage: &mut Stage<'_>) {
     let (old, force) = (stage.rng().in_range(2..=3) as u32, stage.rng().chance(500_000));
     let leave = stage.plain(500, ClusterProcedure::Leave { group: old, force: false });
     let join = stage.plain(500, ClusterProcedure::Join { group: 4, force });
@@ -156,7 +153,7 @@ fn reused_number(stage: &mut ClusterStage<'_>) {
 }
 
 /// A shard often leaves a group between two requests of a backup.
-fn hurried_backups(stage: &mut ClusterStage<'_>) {
+fn hurried_backups(stage: &mut Stage<'_>) {
     stage.plan.net.delay = DurationRange::millis(10, 40);
     let backups = (0..8).map(|_| stage.plain(100, ClusterProcedure::Backup { partial: false }));
     let backups = backups.collect();
@@ -168,21 +165,19 @@ fn hurried_backups(stage: &mut ClusterStage<'_>) {
 }
 
 /// The others know only the servers that the group had when its shards left.
-fn new_source(stage: &mut ClusterStage<'_>) {
+fn new_source(stage: &mut Stage<'_>) {
     let at = CALM + stage.rng().below(2_000);
     let old = stage.voter_of(2);
     let new = stage.plan.group_servers(2)[3];
     let name = "no transfers";
     stage.at(at, lose_service_requests(name, Selector::Group(3)));
-    let to = |run| OperatorCommand::new(SimDuration::millis(at), Procedure::Cluster(run));
     let change = match stage.rng().chance(500_000) {
         true => ClusterProcedure::Leave { group: 2, force: false },
         false => ClusterProcedure::Move { shard: 0, group: 3, force: false },
     };
-    stage.add_operator(vec![to(change)]);
-    let replacement = to(ClusterProcedure::Replace { server: old, by: new });
-    let after = SimDuration::millis(at + 500);
-    stage.add_operator(vec![OperatorCommand { after, retries: 1, ..replacement }]);
+    stage.add_operator(vec![command(at, change)]);
+    let replacement = command(at + 500, ClusterProcedure::Replace { server: old, by: new });
+    stage.add_operator(vec![OperatorCommand { retries: 1, ..replacement }]);
     stage.at(at + 4_000, Action::Transfer { to: s(new.0) });
     stage.at(at + 4_500, Action::RemoveRule(name.into()));
 }
@@ -193,7 +188,7 @@ fn lose_service_requests(name: &str, from: Selector) -> Action {
     sent(from, groups).of([MessageClass::ServiceRequest]).lose(name)
 }
 
-fn watchers(stage: &mut ClusterStage<'_>) {
+fn watchers(stage: &mut Stage<'_>) {
     let rng = stage.rng();
     let lasting = SimDuration::secs(11);
     let prefix = rng.pick(&["", "", "once"]).to_string();
@@ -222,7 +217,7 @@ fn watchers(stage: &mut ClusterStage<'_>) {
     stage.plan.clients.push(Client { ops, ..idle_client(Selector::All) });
 }
 
-fn members(stage: &mut ClusterStage<'_>) {
+fn members(stage: &mut Stage<'_>) {
     let groups = stage.plan.groups;
     let first = stage.rng().below(groups.into()) as u32;
     // Two operators work on different groups, because the commands lock the list of servers.
@@ -234,7 +229,7 @@ fn members(stage: &mut ClusterStage<'_>) {
     stage.add_later(commands);
 }
 
-fn handovers(stage: &mut ClusterStage<'_>) {
+fn handovers(stage: &mut Stage<'_>) {
     for _ in 0..2 {
         let commands = (0..4).map(|_| stage.handover(2_000)).collect();
         stage.add_later(commands);
@@ -242,7 +237,7 @@ fn handovers(stage: &mut ClusterStage<'_>) {
 }
 
 /// The operator keeps a server that has just crashed, and removes a running one.
-fn change_after_crash(stage: &mut ClusterStage<'_>) {
+fn change_after_crash(stage: &mut Stage<'_>) {
     let groups = stage.plan.groups;
     let group = stage.rng().in_range(1..=groups.into()) as u32;
     let mut voters = stage.plan.voter_ids(group);
@@ -261,7 +256,7 @@ fn change_after_crash(stage: &mut ClusterStage<'_>) {
 
 /// Two voters stay down for the rest of the story. The third may restart, and then does not know
 /// which of its entries are committed. If there is a fourth, it lags, so a recovery has to choose.
-fn lost_majority(stage: &mut ClusterStage<'_>) {
+fn lost_majority(stage: &mut Stage<'_>) {
     if stage.rng().chance(500_000) {
         stage.plan.voters = Some(SERVERS);
         stage.plan.final_phase.core = stage.plan.default_core_servers();
@@ -303,7 +298,7 @@ fn lost_majority(stage: &mut ClusterStage<'_>) {
 
 /// Can follow any story. A server goes down, and misses writes, moves and a backup. Then it is all
 /// that is left of its group. Returns the milliseconds that this takes.
-fn disaster(stage: &mut ClusterStage<'_>, rng: &mut Rng) -> u64 {
+fn disaster(stage: &mut Stage<'_>, rng: &mut Rng) -> u64 {
     const LOSS: u64 = 7_000;
     const RETURN: u64 = 12_000;
     let start = DURATION.0.as_millis() as u64;
@@ -337,17 +332,19 @@ fn disaster(stage: &mut ClusterStage<'_>, rng: &mut Rng) -> u64 {
         (LOSS + 1_000, ClusterProcedure::Recover),
         (RETURN + 1_000, ClusterProcedure::Restore),
     ] {
-        let after = SimDuration::millis(start + after);
-        let command = OperatorCommand::new(after, Procedure::Cluster(run));
         let timeout = SimDuration::secs(3);
-        stage.add_operator(vec![OperatorCommand { timeout, retries: 1, ..command }]);
+        stage.add_operator(vec![OperatorCommand {
+            timeout,
+            retries: 1,
+            ..command(start + after, run)
+        }]);
     }
     stage.plan.sampled.push("operators: then only one server of a group survives".into());
     RETURN + 2_000
 }
 
 /// Shards move to a group, and their earlier owners are never told to delete them.
-fn keep_old_copies(stage: &mut ClusterStage<'_>, group: u32) {
+fn keep_old_copies(stage: &mut Stage<'_>, group: u32) {
     let leave = ClusterProcedure::Leave { group: if group == 2 { 3 } else { 2 }, force: false };
     let command = OperatorCommand { after: SimDuration::millis(1_500), ..stage.plain(0, leave) };
     stage.add_operator(vec![command]);
@@ -356,52 +353,10 @@ fn keep_old_copies(stage: &mut ClusterStage<'_>, group: u32) {
     stage.plan.triggers.push(Trigger { take: Some(1), ..trigger });
 }
 
-/// What a story adds its operators and faults to.
-struct ClusterStage<'a> {
-    builder: &'a mut PlanBuilder,
-    plan: &'a mut Plan,
-}
-
-impl ClusterStage<'_> {
-    fn rng(&mut self) -> &mut Rng {
-        &mut self.builder.rng
-    }
-
-    fn at(&mut self, millis: u64, action: Action) {
-        self.plan.faults.push(Fault { at: SimDuration::millis(millis), action });
-    }
-
+/// What the stories about a sharded cluster choose from.
+impl Stage<'_> {
     fn voter_of(&mut self, group: u32) -> NodeId {
         *self.builder.rng.pick(&self.plan.voter_ids(group))
-    }
-
-    /// One undisturbed attempt, after a pause of up to this many milliseconds.
-    fn plain(&mut self, pause: u64, run: ClusterProcedure) -> OperatorCommand {
-        let after = SimDuration::millis(self.rng().in_range(0..=pause));
-        OperatorCommand {
-            timeout: SimDuration::secs(3),
-            ..OperatorCommand::new(after, Procedure::Cluster(run))
-        }
-    }
-
-    /// A command that may time out, be interrupted, miss a server, and be repeated.
-    fn rough(&mut self, pause: u64, run: ClusterProcedure) -> OperatorCommand {
-        let command = self.plain(pause, run);
-        let servers = self.plan.server_count();
-        let rng = self.rng();
-        let interruption = SimDuration::millis(size_between(rng, 2, 1_000));
-        let unreachable = NodeId(rng.in_range(1..=servers.into()) as u32);
-        OperatorCommand {
-            timeout: SimDuration::millis(*rng.pick(&[300, 2_000, 3_000, 3_000])),
-            interrupt_after: rng.chance(300_000).then_some(interruption),
-            retries: *rng.pick(&[0, 1, 1]),
-            cut_from: Vec::from_iter(rng.chance(200_000).then_some(unreachable)),
-            ..command
-        }
-    }
-
-    fn add_operator(&mut self, commands: Vec<OperatorCommand>) {
-        self.plan.operators.push(Operator { commands });
     }
 
     /// Adds an operator that begins when the groups have probably joined.
@@ -447,23 +402,11 @@ impl ClusterStage<'_> {
         (0..2).map(change).collect()
     }
 
-    fn add_faults(&mut self) {
+    fn add_faults_after_calm(&mut self) {
         let builder = &mut *self.builder;
         let plan = &mut *self.plan;
-        if builder.rng.chance(300_000) {
-            plan.net = faults::network(builder);
-            plan.sampled.push("an unreliable network".into());
-        }
-        if builder.rng.chance(400_000) {
-            plan.disk = faults::disk(builder);
-            plan.sampled.push(format!("disks that sync in at most {}", plan.disk.sync.max));
-        }
-        for (name, family) in faults::FAMILIES {
-            if builder.rng.chance(200_000) {
-                faults::add_family(builder, plan, *family, SimDuration::secs(10));
-                plan.sampled.push(format!("faults: {name}"));
-            }
-        }
+        add_conditions(builder, plan, [(NETWORK, 30), (DISKS, 40)]);
+        add_random_faults(builder, plan, SimDuration::secs(10), 200_000, STOPPING);
         plan.faults.iter_mut().for_each(|fault| fault.at.0 += SimDuration::millis(CALM).0);
     }
 }

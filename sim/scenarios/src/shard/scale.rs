@@ -6,11 +6,12 @@
 
 use super::store::{FIRST_GROUP, G2, G3, Storm};
 use super::{AdministratorSteps, QUERY_LATEST, join, move_shard};
+use crate::kv::add_client;
 use labrpc::sim::{DiskConditions, DurationRange, NetConditions, RunLimits, SimDuration};
 use sim_model::kit::Scenario;
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::kit::dsl::idle_client;
-use sim_model::plan::{Action, Client, Fault, Knobs, KvOp, Op, Plan, Selector};
+use sim_model::plan::{Action, Client, Knobs, KvOp, Op, Plan, Selector};
 use sim_model::system::MessageClass;
 
 pub const SCENARIOS: &[Scenario] = &[
@@ -134,15 +135,10 @@ pub fn one_move(heavy: &[String], light: &[String], bytes: usize) -> Plan {
             Op::Kv { after: SimDuration::micros(rng.below(5_000)), op }
         };
         let from = SimDuration(MOVES_AT.0.saturating_sub(SimDuration::secs(3).0));
-        plan.clients.push(Client {
-            talks_to: Selector::All,
-            from,
-            ops: (0..800).map(op).collect(),
-        });
+        add_client(&mut plan, from, (0..800).map(op).collect());
     }
     plan.administer([join(&[G2, G3]), move_shard(0, G2)]);
-    plan.faults =
-        vec![Fault { at: MOVES_AT, action: Action::Invoke { client: 1, op: move_shard(0, G3) } }];
+    plan.invoke_at(MOVES_AT, move_shard(0, G3));
     plan.await_clients();
     plan
 }

@@ -6,9 +6,10 @@ use super::{AdministratorSteps, QUERY_LATEST, join, leave, move_shard};
 use crate::kv::load::{Load, Mix};
 use labrpc::sim::{DurationRange, LatencyTail, SimDuration};
 use sim_model::kit::Scenario;
+use sim_model::kit::bounds::BoundSteps;
 use sim_model::kit::builder::{ELECTION_TIMEOUT, PlanBuilder, unreliable_network};
 use sim_model::kit::dsl::idle_client;
-use sim_model::plan::{Action, Condition, Knobs, KvOp, OnTimeout, Plan, Selector, Step};
+use sim_model::plan::{Action, Condition, Knobs, KvOp, Plan, Selector, Step};
 
 pub const SCENARIOS: &[Scenario] = &[
     Scenario::course(
@@ -94,9 +95,8 @@ pub const SCENARIOS: &[Scenario] = &[
         "shard-storm",
         "Configurations change faster than shards can move; no data may be lost.",
         |builder| {
-            let mut plan = Storm { pace: SimDuration::millis(40), times: 30, ..Storm::new(4) }
-                .snapshots()
-                .plan(builder);
+            let mut plan =
+                Storm::new(4).paced(SimDuration::millis(40), 30).snapshots().plan(builder);
             plan.net.tails =
                 vec![LatencyTail { ppm: 50_000, delay: DurationRange::millis(50, 1_500) }];
             plan.net.duplicate = 50_000;
@@ -106,12 +106,7 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario::extended(
         "shard-restart-mid-migration",
         "Whole groups restart from small snapshots while shards move; the migration must complete.",
-        |builder| {
-            Storm { pace: SimDuration::millis(300), times: 8, ..Storm::new(3) }
-                .restarts()
-                .snapshots()
-                .plan(builder)
-        },
+        |it| Storm::new(3).paced(SimDuration::millis(300), 8).restarts().snapshots().plan(it),
     ),
     Scenario::extended(
         "shard-leave-all",
@@ -346,12 +341,7 @@ fn unaffected(builder: &mut PlanBuilder) -> Plan {
         plan.invoke(client, KvOp::Get { key: format!("k{key}") });
     }
     let condition = Condition::Completed { client, count: KEYS as u32 };
-    plan.then(Step::Await {
-        condition,
-        within: SimDuration::secs(14),
-        on_timeout: OnTimeout::Violation,
-    })
-    .restart(Selector::Group(G2));
+    plan.expect_soon(condition, 14_000).restart(Selector::Group(G2));
     plan.await_clients();
     plan
 }

@@ -8,7 +8,7 @@ use sim_model::kit::builder::PlanBuilder;
 use sim_model::kit::{FaultKind, FaultProfile, SystemShape, faults};
 use sim_model::plan::{Action, Plan, ReadMode, Selector};
 
-pub(super) const NETWORK: Feature = Feature {
+pub(crate) const NETWORK: Feature = Feature {
     name: "network",
     about: "messages are slow, lost or duplicated throughout the run",
     percent: 60,
@@ -24,7 +24,7 @@ pub(super) const NETWORK: Feature = Feature {
     ..Feature::FAULT
 };
 
-pub(super) const DISKS: Feature = Feature {
+pub(crate) const DISKS: Feature = Feature {
     name: "disks",
     about: "writes and syncs are slow, and a power failure tears them",
     percent: 60,
@@ -39,7 +39,7 @@ pub(super) const DISKS: Feature = Feature {
     ..Feature::FAULT
 };
 
-pub(super) const CLOCK_RATES: Feature = Feature {
+pub(crate) const CLOCK_RATES: Feature = Feature {
     name: "clock-rates",
     about: "clocks run at 0.7 to 1.5 times the true rate",
     percent: 30,
@@ -54,18 +54,46 @@ pub(super) const RANDOM_FAULTS: Feature = Feature {
     name: "random-faults",
     about: "some kinds of fault strike at random times",
     percent: 100,
-    install: |builder, plan, length| {
-        if builder.ring.is_some() {
-            return crate::ring::features::add_random_faults(builder, plan, length, 250_000);
-        }
-        // Leases require clocks that never jump.
-        let excluded = (plan.knobs.reads == ReadMode::Lease).then_some(FaultKind::Clocks);
-        let mut profile = FaultProfile::all_except(SystemShape::Raft, excluded.as_slice());
-        profile.survives_stale_cache = builder.supports(settings::FAILED_SYNC_KEEPS_CACHE.name);
-        profile.add_some(plan, &mut builder.rng, length, 250_000);
-    },
+    install: |builder, plan, length| add_random_faults(builder, plan, length, 250_000, &[]),
     ..Feature::FAULT
 };
+
+/// Adds features that last for the whole run, each to this percentage of the plans.
+pub(crate) fn add_conditions<const N: usize>(
+    builder: &mut PlanBuilder,
+    plan: &mut Plan,
+    conditions: [(Feature, u32); N],
+) {
+    for (feature, percent) in conditions {
+        if builder.rng.chance(percent * 10_000) {
+            (feature.install)(builder, plan, SimDuration::ZERO);
+        }
+    }
+}
+
+/// The kinds of fault after which a server may stay down, or that strike before any script.
+pub(crate) const STOPPING: &[FaultKind] =
+    &[FaultKind::FailedWrites, FaultKind::FailedSyncs, FaultKind::FullDisks, FaultKind::FirstStart];
+
+/// Adds some kinds of fault, but not those in `except`. `ppm` is the usual chance of each.
+pub(crate) fn add_random_faults(
+    builder: &mut PlanBuilder,
+    plan: &mut Plan,
+    length: SimDuration,
+    ppm: u32,
+    except: &[FaultKind],
+) {
+    let shape = if builder.ring.is_some() { SystemShape::Ring } else { SystemShape::Raft };
+    // Leases require clocks that never jump.
+    let jumps = (plan.knobs.reads == ReadMode::Lease).then_some(FaultKind::Clocks);
+    let mut profile = FaultProfile::all_except(shape, &[except, jumps.as_slice()].concat());
+    profile.survives_stale_cache = builder.supports(settings::FAILED_SYNC_KEEPS_CACHE.name);
+    profile.add_some(plan, &mut builder.rng, length, ppm);
+    if builder.ring_abilities.safe_collection && builder.rng.chance(ppm) {
+        faults::add_family(builder, plan, crate::ring::features::late_objects, length);
+        plan.sampled.push("faults: late objects".into());
+    }
+}
 
 pub(super) const BUSY_SERVERS: Feature = Feature {
     name: "busy-servers",

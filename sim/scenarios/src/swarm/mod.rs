@@ -6,7 +6,7 @@
 
 mod choice;
 mod clusters;
-mod conditions;
+pub(crate) mod conditions;
 mod data_loss;
 mod minorities;
 mod replacements;

@@ -1,10 +1,11 @@
 //! Targeted scenarios for bugs in elections.
 
 use labrpc::sim::{CrashTiming, DurationRange, Effect, SimDuration};
+use sim_model::kit::bounds::BoundSteps;
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::kit::dsl::{SETTLE, ScriptSteps, controlled_cluster, s, servers};
 use sim_model::kit::{Requirement, Scenario};
-use sim_model::plan::{Action, Condition, FinalPhase, OnTimeout, Plan, RuleAction, Selector, Step};
+use sim_model::plan::{Action, Condition, FinalPhase, Plan, RuleAction, Selector, Step};
 use sim_model::system::MessageClass;
 
 pub const SCENARIOS: &[Scenario] = &[
@@ -189,11 +190,7 @@ fn deaf_leader(builder: &mut PlanBuilder) -> Plan {
     plan.act(Action::Cut { from: Selector::All, to: s(1) });
     plan.elect(2).crash(s(2));
     let condition = Condition::LeaderAmong(servers([3, 4, 5]));
-    plan.then(Step::Await {
-        condition,
-        within: SimDuration::secs(30),
-        on_timeout: OnTimeout::Violation,
-    });
+    plan.expect_soon(condition, 30_000);
     plan
 }
 
@@ -244,11 +241,6 @@ trait CatchUpSteps {
 impl CatchUpSteps for Plan {
     fn await_caught_up(&mut self, on: Selector) -> &mut Plan {
         let condition = Condition::CaughtUp(on);
-        self.then(Step::Await {
-            condition,
-            within: SimDuration::secs(5),
-            on_timeout: OnTimeout::Continue,
-        })
-        .sleep(SETTLE)
+        self.wait_for(condition, 5_000).sleep(SETTLE)
     }
 }

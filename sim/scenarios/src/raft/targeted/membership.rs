@@ -1,10 +1,11 @@
 //! Targeted scenarios for bugs in membership changes.
 
 use labrpc::sim::SimDuration;
+use sim_model::kit::bounds::BoundSteps;
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::kit::dsl::{SETTLE, ScriptSteps, controlled_cluster, s, servers};
 use sim_model::kit::{Requirement, Scenario};
-use sim_model::plan::{Action, Condition, OnTimeout, Plan, Selector, Step};
+use sim_model::plan::{Action, Condition, Plan, Selector, Step};
 use sim_model::system::MessageClass;
 
 const REQUIREMENTS: &[Requirement] = &[Requirement::RequestKinds, Requirement::MembershipChanges];
@@ -244,7 +245,7 @@ fn snapshot_of_change(builder: &mut PlanBuilder) -> Plan {
     let mut plan = with_spares(builder, 1, 3);
     plan.knobs.snapshot_every = Some(10);
     plan.elect(1).reconfigure(Selector::All).await_reconfigured().agree_many(20, 16, Selector::All);
-    await_snapshot(&mut plan);
+    plan.expect_soon(Condition::Snapshot(s(1)), 5_000);
     plan.crash(s(1))
         .disconnect(s(1))
         .boot(s(1))
@@ -262,16 +263,6 @@ fn learner_down(builder: &mut PlanBuilder) -> Plan {
     plan.sleep(SimDuration::secs(45)).reconfigure(Selector::All).sleep(ADMIN_RETRIES);
     plan.boot(s(4)).await_reconfigured().agree(Selector::All);
     plan
-}
-
-/// Waits until S1 has a durable snapshot.
-fn await_snapshot(plan: &mut Plan) {
-    let condition = Condition::Snapshot(s(1));
-    plan.then(Step::Await {
-        condition,
-        within: SimDuration::secs(5),
-        on_timeout: OnTimeout::Violation,
-    });
 }
 
 /// S1 and S2 are a majority of three servers, but not of four. So the removal of S4 can commit only
@@ -292,7 +283,7 @@ fn change_in_snapshot(builder: &mut PlanBuilder) -> Plan {
     plan.elect(1).agree(servers([1, 2, 3]));
     plan.disconnect(s(3)).reconfigure(Selector::All).await_reconfigured();
     plan.agree_many(20, 16, servers([1, 2, 4, 5]));
-    await_snapshot(&mut plan);
+    plan.expect_soon(Condition::Snapshot(s(1)), 5_000);
     plan.connect(s(3)).agree(Selector::All);
     plan.split(servers([2, 3]), servers([1, 4, 5])).reboot(s(2)).campaign(s(3));
     plan

@@ -2,10 +2,11 @@
 
 use crate::messages::sent;
 use labrpc::sim::{DurationRange, SimDuration};
+use sim_model::kit::bounds::BoundSteps;
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::kit::dsl::{SETTLE, ScriptSteps, controlled_cluster, s, servers};
 use sim_model::kit::{Requirement, Scenario};
-use sim_model::plan::{Action, Condition, OnTimeout, Plan, Selector, Step};
+use sim_model::plan::{Action, Condition, Plan, Selector, Step};
 use sim_model::system::MessageClass;
 
 const REQUIREMENTS: &[Requirement] = &[Requirement::RequestKinds, Requirement::Snapshots];
@@ -96,17 +97,8 @@ fn late_snapshot(builder: &mut PlanBuilder) -> Plan {
 }
 
 fn slow_service(builder: &mut PlanBuilder) -> Plan {
-    let mut plan = controlled_cluster(builder, 3);
-    plan.knobs.snapshot_every = Some(5);
-    plan.elect(1).agree(Selector::All);
-    plan.act(Action::SlowService { who: s(3), lag: DurationRange::millis(100, 120) }).propose(
-        s(1),
-        20,
-        "queued",
-    );
-    plan.await_stored("queued", s(3)).sleep(SimDuration::millis(300)).disconnect(s(3));
-    plan.propose(s(1), 20, "more").expect_committed("more", s(1)).sleep(SETTLE);
-    plan.connect(s(3)).sleep(SimDuration::secs(4)).crash(s(3)).boot(s(3));
+    let mut plan = behind_a_queue(builder);
+    plan.crash(s(3)).boot(s(3));
     plan
 }
 
@@ -181,12 +173,8 @@ fn chunked_snapshot(builder: &mut PlanBuilder) -> Plan {
 /// S3 returns and receives this many chunks. The rule `name` holds the next one.
 fn receive_chunks(plan: &mut Plan, count: u32, name: &str) {
     plan.act(sent(s(1), s(3)).of([MessageClass::Install]).skip(count).take(1).hold(name));
-    plan.connect(s(3)).then(Step::Await {
-        condition: Condition::Held { rule: name.into(), count: 1 },
-        within: SimDuration::secs(5),
-        // Another Raft may send the whole snapshot in one message.
-        on_timeout: OnTimeout::Continue,
-    });
+    // Another Raft may send the whole snapshot in one message.
+    plan.connect(s(3)).wait_for(Condition::Held { rule: name.into(), count: 1 }, 5_000);
 }
 
 /// S3 has received the first chunk of a snapshot, and is away again. In the meantime, S1 replaces
