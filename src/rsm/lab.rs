@@ -21,7 +21,7 @@ use futures::stream::pending;
 use labrpc::persister::Directory;
 use labrpc::settings;
 use labrpc::{Direction, Env, Index, Kind, Members, NodeId, Term, Time};
-use sim_model::plan::{Engines, Knobs, ReadMode};
+use sim_model::plan::{Engines, Knobs, LEASE_RATES, ReadMode};
 use sim_model::system::ServiceSnapshot;
 use sim_model::system::controller::ControllerSystem;
 use sim_model::system::kv::{CallError, ClerkReply, KvSystem, ReplicaReply};
@@ -162,8 +162,7 @@ impl<S: LabService> SystemUnderTest for SimAdapter<S> {
     }
 }
 
-/// The range of clock rates in the scenarios with leases, in parts per million.
-const DRIFT: Drift = Drift { slowest: 800_000, fastest: 1_200_000 };
+const DRIFT: Drift = Drift { slowest: *LEASE_RATES.start(), fastest: *LEASE_RATES.end() };
 
 /// [`raft::Config::max_backlog_bytes`] with the disk engine: so small that runs reach it.
 const MAX_BACKLOG_BYTES: u64 = 2_000;

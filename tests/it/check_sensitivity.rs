@@ -69,6 +69,11 @@ const SECONDARY_CHECKS: &[SecondaryCheck] = &[
         reason: "only swarms have this check; they detect the bugs of the election timer with it",
     },
     SecondaryCheck {
+        check: "vote-refusal",
+        detects: None,
+        reason: "only swarms have this check; they detect `vote-rejects-if-either-greater` with it",
+    },
+    SecondaryCheck {
         check: "members-in-use",
         detects: None,
         reason: "only the adapters of libraries report their members; it detects a bug of openraft",
@@ -150,6 +155,11 @@ const SECONDARY_CHECKS: &[SecondaryCheck] = &[
         check: "read-confirmed",
         detects: None,
         reason: "`earlier-round-confirms` has no scenario; the swarms of Raft detect it",
+    },
+    SecondaryCheck {
+        check: "lease",
+        detects: None,
+        reason: "only swarms have this check; they detect the bugs of leases with it",
     },
     SecondaryCheck {
         check: "leftovers",

@@ -124,10 +124,19 @@ fn first_detection(suite: &Suite, bug: &str, seeds: usize) -> Option<String> {
 
 #[cfg(feature = "zoo")]
 #[test]
-fn the_swarm_notices_a_wrong_election_timer_directly() {
-    for bug in ["timer-reset-by-refusal", "timer-kept-after-vote"] {
-        let check = first_detection(&shardlab::suites::raft(), bug, 1_000);
-        assert_eq!(check.as_deref(), Some("election-timeout"), "{bug}");
+fn the_swarms_notice_a_broken_rule_before_it_does_damage() {
+    use shardlab::suites::{kvraft, raft};
+    for (suite, bug, check) in [
+        (raft(), "timer-reset-by-refusal", "election-timeout"),
+        (raft(), "timer-kept-after-vote", "election-timeout"),
+        (raft(), "vote-rejects-if-either-greater", "vote-refusal"),
+        (kvraft(), "follower-index-unconfirmed", "read-confirmed"),
+        (kvraft(), "lease-from-receipt", "lease"),
+        (kvraft(), "lease-ignores-drift", "lease"),
+        (kvraft(), "lease-after-transfer", "lease"),
+        (kvraft(), "restarted-voter-votes", "lease"),
+    ] {
+        assert_eq!(first_detection(&suite, bug, 1_000).as_deref(), Some(check), "{bug}");
     }
 }
 

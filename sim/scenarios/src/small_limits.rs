@@ -133,7 +133,6 @@ pub(crate) fn lower(builder: &mut PlanBuilder, plan: &mut Plan) {
     {
         // A repair waits until the export for an earlier one has expired, or counts as abandoned.
         plan.set(settings::EXPORTS.name, 1);
-        plan.set(settings::EXPORT_LEASE_MILLIS.name, rng.in_range(1_500..=8_000));
     }
     if builder.ring.is_none()
         && builder.supports(settings::APPEND_BYTES.name)

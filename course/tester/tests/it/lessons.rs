@@ -40,7 +40,8 @@ const UNREACHABLE: &str = "replication-match membership-change members-in-use st
     configurations shard-ownership shard-storage shard-available recovery-refused no-lost-write \
     no-false-domination no-false-conflict no-phantom unique-dots regular-register no-resurrection \
     placement replica-convergence room-kept acked-copy-retained backup-complete procedure-outcome \
-    watch-timely change-keeps-majority leftovers healthy-disk service read-confirmed atomic-commit";
+    watch-timely change-keeps-majority leftovers healthy-disk service read-confirmed atomic-commit \
+    vote-refusal lease";
 
 /// By part and unknown term: a line with this term.
 #[derive(Default)]

@@ -33,6 +33,7 @@ pub const CHECK_NAMES: &[&str] = &[
     "check-quorum",
     "disruptive-server",
     "election-timeout",
+    "vote-refusal",
     "learner-caught-up",
     "members-in-use",
     "reply-matches-log",
@@ -63,6 +64,7 @@ pub const CHECK_NAMES: &[&str] = &[
     "room-kept",
     "service",
     "read-confirmed",
+    "lease",
     "leftovers",
     "healthy-disk",
     "no-lost-write",
@@ -102,5 +104,6 @@ pub const NEED_DISKS: &[&str] = &[
     "check-quorum",
     "disruptive-server",
     "election-timeout",
+    "vote-refusal",
     "learner-caught-up",
 ];

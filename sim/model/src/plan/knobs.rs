@@ -8,6 +8,9 @@ use labrpc::Rng;
 use labrpc::sim::{DurationRange, SimDuration};
 use serde::{Deserialize, Serialize};
 
+/// The rates of clocks that [leases](ReadMode::Lease) must tolerate, in parts per million.
+pub const LEASE_RATES: std::ops::RangeInclusive<u32> = 800_000..=1_200_000;
+
 /// How a service answers reads.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

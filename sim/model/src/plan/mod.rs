@@ -28,7 +28,7 @@ pub use check::PlanError;
 pub use check::check_printable;
 pub use dsl::SETTLE;
 pub use extended::{ExpireOption, PlannedCommand};
-pub use knobs::{Engines, Knobs, ReadMode};
+pub use knobs::{Engines, Knobs, LEASE_RATES, ReadMode};
 pub use kv::KvOp;
 #[doc(inline)]
 pub use labrpc::settings::{SETTINGS, Setting as SettingInfo};

@@ -264,6 +264,15 @@ pub const RUNNER_CHECKS: &[CheckInfo] = &[
          Another leader may have committed a write since then. Start a new round of heartbeats.",
     ),
     CheckInfo::external(
+        "lease",
+        "In a swarm, a lease ends before the promises of a majority do, even if clocks drift. A \
+         transfer ends it, and a server that has restarted does not vote for an election timeout",
+        "thesis 6.4.1",
+        "Count a lease from the time at which the heartbeat was sent, and shorten it by the drift \
+         of the clocks. A successor gets its votes at once, and a server that restarts has \
+         forgotten its promises.",
+    ),
+    CheckInfo::external(
         "leftovers",
         "After a quiet period, the queues of a server are empty, and it has only one file of each \
          kind",

@@ -32,6 +32,7 @@ mod term_catch_up;
 mod transfer_ends;
 mod unique_entry;
 mod vote_once;
+mod vote_refusal;
 
 use crate::ghost::{Fact, GhostState, GroupLoad, Invariant};
 use crate::marks::MarkCounts;
@@ -114,6 +115,7 @@ invariants! { plan, is_operation;
     check_quorum: CheckQuorum = CheckQuorum::new(plan),
     disruptive_server: DisruptiveServer = DisruptiveServer::new(plan),
     election_timeout: ElectionTimeout = ElectionTimeout::new(plan),
+    vote_refusal: RefusedVotes = RefusedVotes::new(plan),
     learner_caught_up: LearnerCaughtUp = LearnerCaughtUp::new(plan),
 }
 

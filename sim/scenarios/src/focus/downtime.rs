@@ -18,7 +18,7 @@ pub(super) const FOCUS: Feature = Feature {
     about: "all servers are down for seconds while keys expire; one wall clock may be wrong",
     labs: &[Lab::Shards],
     needs: |it| it.supports(settings::PUNCTUAL_EXPIRY.name),
-    weight: 3,
+    weight: 6,
     install,
     ..Feature::FOCUS
 };

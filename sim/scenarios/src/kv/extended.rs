@@ -4,11 +4,11 @@ use super::ServiceFaultSteps;
 use super::load::{Load, Mix};
 use crate::nemesis::NemesisSteps;
 use crate::raft::chaos::chaos;
-use labrpc::NodeId;
+use crate::swarm::conditions::draw_clock_rates;
 use labrpc::sim::SimDuration;
 use sim_model::kit::Scenario;
 use sim_model::kit::builder::{ELECTION_TIMEOUT, PlanBuilder, unreliable_network};
-use sim_model::plan::{Action, Plan, ReadMode, Selector};
+use sim_model::plan::{Action, LEASE_RATES, Plan, ReadMode, Selector};
 
 pub const SCENARIOS: &[Scenario] = &[
     Scenario::extended(
@@ -87,9 +87,7 @@ fn reads(builder: &mut PlanBuilder, mode: ReadMode, replica_reads: Option<u32>) 
     let mut plan = builder.kv_plan(5);
     plan.knobs.reads = mode;
     if mode == ReadMode::Lease {
-        for node in 1..=5 {
-            plan.clocks.push((NodeId(node), builder.rng.in_range(800_000..=1_200_000) as u32));
-        }
+        draw_clock_rates(builder, &mut plan, LEASE_RATES);
     }
     let talks_to = [Selector::All, Selector::s(1), Selector::s(2), Selector::s(3)];
     for to in talks_to {

@@ -12,12 +12,11 @@ use super::{BEFORE_TIMEOUT, NOW, NemesisSteps, TWO_ROUND_TRIPS, crash, it, relea
 use crate::feature::{Aspect, Feature, STORES};
 use crate::messages::sent;
 use labrpc::sim::{DurationRange, SimDuration};
-use sim_model::plan::{Action, ReadMode, Selector, TriggerEvent};
+use sim_model::plan::{Action, LEASE_RATES, ReadMode, Selector, TriggerEvent};
 use sim_model::system::MessageClass;
 
-/// The extreme clock rates that leases must tolerate, in parts per million.
-const SLOWEST: u32 = 800_000;
-const FASTEST: u32 = 1_200_000;
+const SLOWEST: u32 = *LEASE_RATES.start();
+const FASTEST: u32 = *LEASE_RATES.end();
 
 /// On the default network, all replies to a heartbeat usually arrive within this time after the
 /// first one.

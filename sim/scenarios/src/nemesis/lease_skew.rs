@@ -7,13 +7,10 @@
 use super::{NOW, NemesisSteps, it, remove_rule, transfer_leadership};
 use crate::feature::{Aspect, Feature, STORES};
 use crate::messages::sent;
+use crate::swarm::conditions::draw_clock_rates;
 use labrpc::sim::{DurationRange, SimDuration};
-use sim_model::plan::{Action, ReadMode, Selector, TriggerEvent};
+use sim_model::plan::{Action, LEASE_RATES, ReadMode, Selector, TriggerEvent};
 use sim_model::system::MessageClass;
-
-/// Clock rates that leases must tolerate, in parts per million. The scenario `kv-reads-by-lease`
-/// uses the same range.
-const RATES: std::ops::RangeInclusive<u64> = 800_000..=1_200_000;
 
 pub(super) const NEMESIS: Feature = Feature {
     name: "lease-skew",
@@ -26,11 +23,7 @@ pub(super) const NEMESIS: Feature = Feature {
         plan.knobs.reads = *builder.rng.pick(&[ReadMode::Lease, ReadMode::Lease, ReadMode::Index]);
         // Without an entry of the current term, a leader cannot serve reads under a lease.
         plan.knobs.noop = builder.abilities.noop;
-        plan.clocks = plan
-            .all_servers()
-            .into_iter()
-            .map(|node| (node, builder.rng.in_range(RATES) as u32))
-            .collect();
+        draw_clock_rates(builder, plan, LEASE_RATES);
         // Followers soon replace an unreachable leader, and clients soon switch servers.
         let least = builder.rng.in_range(300..=1_000);
         let part = |percent| SimDuration::millis(least * percent / 100);

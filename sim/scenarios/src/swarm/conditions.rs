@@ -7,6 +7,7 @@ use labrpc::sim::{DiskConditions, DurationRange, NetConditions, SimDuration};
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::kit::{FaultKind, FaultProfile, SystemShape, faults};
 use sim_model::plan::{Action, Plan, ReadMode, Selector};
+use std::ops::RangeInclusive;
 
 pub(crate) const NETWORK: Feature = Feature {
     name: "network",
@@ -43,12 +44,19 @@ pub(crate) const CLOCK_RATES: Feature = Feature {
     name: "clock-rates",
     about: "clocks run at 0.7 to 1.5 times the true rate",
     percent: 30,
-    install: |builder, plan, _| {
-        let with_rate = |node| (node, builder.rng.in_range(700_000..=1_500_000) as u32);
-        plan.clocks = plan.all_servers().into_iter().map(with_rate).collect();
-    },
+    install: |builder, plan, _| draw_clock_rates(builder, plan, 700_000..=1_500_000),
     ..Feature::NEMESIS
 };
+
+pub(crate) fn draw_clock_rates(
+    builder: &mut PlanBuilder,
+    plan: &mut Plan,
+    ppm: RangeInclusive<u32>,
+) {
+    let rates = u64::from(*ppm.start())..=u64::from(*ppm.end());
+    let with_rate = |node| (node, builder.rng.in_range(rates.clone()) as u32);
+    plan.clocks = plan.all_servers().into_iter().map(with_rate).collect();
+}
 
 pub(super) const RANDOM_FAULTS: Feature = Feature {
     name: "random-faults",

@@ -21,7 +21,7 @@ use crate::raft::membership::{self, enable_requirements};
 use crate::{disks, focus, nemesis, replicas, ring, shard, small_limits};
 use choice::Selection::{self, All, With};
 use choice::{Choice, choose};
-use labrpc::settings::TRIGGERS_FROM_MILLIS;
+use labrpc::settings::{EXPORT_LEASE_MILLIS, TRIGGERS_FROM_MILLIS};
 use labrpc::sim::SimDuration;
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::kit::{Requirement, Scenario, Suite};
@@ -197,6 +197,10 @@ fn draw(lab: Lab, selection: Selection, builder: &mut PlanBuilder) -> Plan {
         if !features.iter().any(|it| it.changes.contains(&Aspect::DataLoss)) && lab != Lab::Ring {
             plan.final_phase.core = plan.default_core_servers();
         }
+    }
+    // The ending waits for the exports that backups and repairs have left behind.
+    if builder.abilities.engines && builder.rng.chance(900_000) {
+        plan.set(EXPORT_LEASE_MILLIS.name, builder.rng.in_range(1_500..=8_000));
     }
     // The runner itself reads this setting, so it applies to every system.
     let is_known = |name| builder.supports(name) || name == TRIGGERS_FROM_MILLIS.name;

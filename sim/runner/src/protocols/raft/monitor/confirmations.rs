@@ -4,12 +4,17 @@
 //! So the check follows the messages instead of waiting for that damage.
 
 use labrpc::sim::{NodeSet, Packet};
-use labrpc::{NodeId, Time};
-use sim_model::system::MessageSummary;
-use std::collections::BTreeMap;
+use labrpc::{Kind, NodeId, Time};
+use sim_model::system::{MessageClass, MessageSummary, SystemUnderTest};
+use std::collections::{BTreeMap, VecDeque};
 
 #[derive(Default)]
 pub(super) struct Confirmations {
+    /// The kinds with which a follower asks for the index of a read, and a leader answers.
+    questions: &'static [Kind],
+    answers: &'static [Kind],
+    /// By leader and follower: when the questions arrived, less one for each answer.
+    asked: BTreeMap<(NodeId, NodeId), VecDeque<Time>>,
     /// By leader and follower: when the newest request that the follower has received was sent.
     received: BTreeMap<(NodeId, NodeId), Time>,
     /// The same time for each reply that is on its way, by the number of its packet.
@@ -25,6 +30,19 @@ fn is_reply(message: Option<&MessageSummary>) -> bool {
 }
 
 impl Confirmations {
+    pub(super) fn new(system: &dyn SystemUnderTest) -> Confirmations {
+        let questions = system.kinds(MessageClass::ReadIndex);
+        let answers = system.kinds(MessageClass::ReadIndexReply);
+        Confirmations { questions, answers, ..Confirmations::default() }
+    }
+
+    /// If this packet answers the read of a follower: the earliest time at which the leader can
+    /// have learned of that read. A leader answers in the order of the questions.
+    pub(super) fn answered_read(&mut self, packet: &Packet) -> Option<Time> {
+        let ends = self.answers.contains(&packet.kind).then_some((packet.from, packet.to))?;
+        self.asked.get_mut(&ends)?.pop_front()
+    }
+
     pub(super) fn sent(&mut self, packet: &Packet, message: Option<&MessageSummary>) {
         if is_reply(message)
             && let Some(received) = self.received.get(&(packet.to, packet.from))
@@ -33,10 +51,17 @@ impl Confirmations {
         }
     }
 
-    pub(super) fn delivered(&mut self, packet: &Packet, message: Option<&MessageSummary>) {
+    pub(super) fn delivered(
+        &mut self,
+        now: Time,
+        packet: &Packet,
+        message: Option<&MessageSummary>,
+    ) {
         if let Some(MessageSummary::Append { .. }) = message {
             let newest = self.received.entry((packet.from, packet.to)).or_default();
             *newest = packet.sent.max(*newest);
+        } else if self.questions.contains(&packet.kind) {
+            self.asked.entry((packet.to, packet.from)).or_default().push_back(now);
         } else if let Some(asked) = self.replies.remove(&packet.number) {
             let newest = self.confirmed.entry((packet.to, packet.from)).or_default();
             *newest = asked.max(*newest);

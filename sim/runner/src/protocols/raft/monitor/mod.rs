@@ -7,6 +7,7 @@ mod controller;
 mod disks;
 mod disturbances;
 mod interface;
+mod leases;
 mod operations;
 mod read_ages;
 mod shards;
@@ -24,6 +25,7 @@ use disturbances::Disturbances;
 use labrpc::settings::SHARD_DELETIONS;
 use labrpc::sim::{DiskAct, EventTime, Observed, Packet, SendOutcome, SimCommand, View};
 use labrpc::{EntryPayload, Event, Index, Members, NodeId, Role, Term, Time};
+use leases::Leases;
 use read_ages::ReadAges;
 use shards::ShardTracker;
 use sim_model::system::SystemUnderTest;
@@ -52,8 +54,10 @@ pub struct RaftMonitor {
     pub controller: ControllerHistory,
     marks: ServiceMarks,
     ages: Option<ReadAges>,
-    /// Only in a strict run of a Raft without a service.
+    /// Only in a strict run of one group.
     confirmations: Option<Confirmations>,
+    /// Only if its service also reads under leases.
+    leases: Option<Leases>,
     /// `None` without operators.
     operations: Option<ClusterOracle>,
 }
@@ -63,9 +67,11 @@ impl RaftMonitor {
         let plan = &ledger.plan;
         let servers = plan.server_count();
         let operators = plan.operators.len();
-        let follows_reads = plan.is_strict() && !ledger.options.capabilities.own_state;
+        let has_service = ledger.options.capabilities.own_state;
+        let follows_reads = plan.is_strict() && (plan.groups == 1 || !has_service);
         RaftMonitor {
-            confirmations: follows_reads.then(Confirmations::default),
+            confirmations: follows_reads.then(|| Confirmations::new(&**system)),
+            leases: Leases::of(plan).filter(|_| follows_reads && has_service),
             oracles: Oracles::new(plan, system),
             early_failure: None,
             disks: Disks::new(system.clone(), servers),
@@ -122,11 +128,15 @@ impl RaftMonitor {
     fn sent(&mut self, stamp: EventTime, packet: &Packet, sending: SendOutcome) {
         self.ledger.count_sent(packet, sending);
         let wire = self.ledger.decode(packet);
-        if let Some(confirmations) = &mut self.confirmations {
-            confirmations.sent(packet, wire);
-        }
+        let asked = self.confirmations.as_mut().and_then(|it| {
+            it.sent(packet, wire);
+            it.answered_read(packet)
+        });
         let violation = self.oracles.sent(stamp, packet, &Fact::Sent { packet, wire });
         self.ledger.violate_if(violation);
+        if let Some(began) = asked.filter(|_| self.leases.is_none()) {
+            self.is_read_unconfirmed(packet.from, began);
+        }
     }
 
     #[inline(always)]
@@ -135,7 +145,7 @@ impl RaftMonitor {
         let term = wire.and_then(|wire| wire.term());
         let violation = self.oracles.delivered(stamp, packet, &Fact::Delivered { packet, wire });
         if let Some(confirmations) = &mut self.confirmations {
-            confirmations.delivered(packet, wire);
+            confirmations.delivered(stamp.at, packet, wire);
         }
         if let Some(ages) = &mut self.ages {
             ages.delivered(stamp.at, packet, wire);
@@ -168,6 +178,12 @@ impl RaftMonitor {
         }
         self.marks.session_reported(event);
         if let Some(group) = self.oracles.group_of(node) {
+            if let (Some(leases), Some(confirmations)) = (&mut self.leases, &self.confirmations)
+                && let known = self.oracles.ghost_state_of_group(group)
+                && let Err(detail) = leases.emitted(known, confirmations, (stamp.at, node, event))
+            {
+                self.ledger.violate(runner_violation("lease", detail, stamp));
+            }
             let violation = self.oracles.learn(group, stamp, &Fact::Emitted { node, event });
             self.ledger.violate_if(violation);
             self.marks.event_emitted(group, event);
@@ -302,6 +318,7 @@ impl RaftMonitor {
     fn booting(&mut self, stamp: EventTime, node: NodeId, view: &View<'_>) {
         self.applied.booting(node);
         self.shards.booting(node);
+        self.leases.iter_mut().for_each(|it| it.booting(stamp.at, node));
         let Expected { state, was_pending, is_damaged } =
             self.disks.booting(node, view, &mut self.ledger.disk_faults);
         let fact = Fact::Booting { node, expected: &state, was_pending, is_damaged };
