@@ -127,7 +127,7 @@ impl Env {
     pub fn tuning(&self) -> Tuning {
         match &self.backend {
             #[cfg(feature = "sim")]
-            Backend::Sim(env) => env.shared.lock().tuning.clone(),
+            Backend::Sim(env) => env.shared.lock_without_time().tuning.clone(),
             #[cfg(feature = "net")]
             Backend::Net(env) => env.tuning.clone(),
         }

@@ -18,11 +18,12 @@ pub(crate) fn probed<T>(
     poll: impl FnOnce() -> Poll<T>,
 ) -> Poll<T> {
     let probe = &*shared.probe;
-    probe.begin_poll(shared.lock().counters.events);
-    if IS_TRACED.get() {
-        probe.replace(activity);
-    }
-    let outcome = poll();
+    let outcome = shared.during_poll(|| {
+        if IS_TRACED.get() {
+            probe.replace(activity);
+        }
+        poll()
+    });
     probe.output.end_poll(shared);
     probe.is_between_tasks.store(true, Relaxed);
     outcome

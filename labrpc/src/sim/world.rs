@@ -28,6 +28,7 @@ use crate::tuning::Tuning;
 use madsim::runtime::NodeHandle;
 use spin::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 use std::task::{Wake, Waker};
 
@@ -36,11 +37,14 @@ use std::task::{Wake, Waker};
 pub(crate) struct SharedWorld {
     world: Mutex<World>,
     pub probe: Arc<RunProbe>,
+    /// Whether one of our tasks is being polled. No time passes during a poll.
+    is_polling: AtomicBool,
 }
 
 impl SharedWorld {
     pub fn new(world: World, probe: Arc<RunProbe>) -> Arc<SharedWorld> {
-        let shared = Arc::new(SharedWorld { world: Mutex::new(world), probe });
+        let is_polling = AtomicBool::new(false);
+        let shared = Arc::new(SharedWorld { world: Mutex::new(world), probe, is_polling });
         _ = shared.probe.world.set(Arc::downgrade(&shared));
         let timer_waker = Waker::from(Arc::new(TimerWaker(Arc::downgrade(&shared))));
         shared.lock().timer.set_timer_waker(timer_waker);
@@ -55,8 +59,20 @@ impl SharedWorld {
     #[inline(always)]
     pub fn lock(&self) -> MutexGuard<'_, World> {
         let mut world = self.lock_without_time();
-        world.now = world.timer.now();
+        if !self.is_polling.load(Relaxed) {
+            world.now = world.timer.now();
+        }
         world
+    }
+
+    /// Runs one poll of a task. madsim's clock has a lock too, so it is read only once.
+    #[inline(always)]
+    pub fn during_poll<T>(&self, poll: impl FnOnce() -> T) -> T {
+        self.probe.begin_poll(self.lock().counters.events);
+        self.is_polling.store(true, Relaxed);
+        let outcome = poll();
+        self.is_polling.store(false, Relaxed);
+        outcome
     }
 
     /// Locks the world for work that needs no time and records no event.
