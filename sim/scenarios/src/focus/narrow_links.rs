@@ -22,7 +22,7 @@ pub(super) const FOCUS: Feature = Feature {
         (it.ring.is_some() || it.supports(settings::APPEND_BYTES.name))
             && it.supports(settings::LINK_QUEUE_BYTES.name)
     },
-    weight: 1,
+    weight: 2,
     install,
     ..Feature::FOCUS
 };

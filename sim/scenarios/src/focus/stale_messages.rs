@@ -20,7 +20,7 @@ pub(super) const FOCUS: Feature = Feature {
     name: "stale-messages",
     about: "messages of any kind are held across a restart, later writes, or a change of the leader or the members",
     needs: |it| it.ring.is_none() || it.ring_abilities.safe_collection,
-    weight: 3,
+    weight: 5,
     install: |builder, plan, duration| {
         snapshots_in_chunks(builder, plan);
         if builder.rng.chance(300_000) {

@@ -22,7 +22,7 @@ pub(crate) const FOCUS: Feature = Feature {
     about: "operators move shards, change members, back up and watch under faults",
     labs: &[Lab::Shards],
     needs: |it| it.has_extended_ops,
-    weight: 16,
+    weight: 28,
     excludes: &[Aspect::Cluster, Aspect::FreeSpace, Aspect::Operators],
     install: |builder, plan, _| *plan = draw(builder),
     ..Feature::FOCUS
@@ -96,7 +96,7 @@ fn draw(builder: &mut PlanBuilder) -> Plan {
     // A plan has at most eight operators, and a disaster takes four.
     let places = if has_disaster { 4 } else { 8 };
     for (about, add) in COMPANIONS {
-        if stage.plan.operators.len() < places && stage.rng().chance(400_000) {
+        if stage.plan.operators.len() < places && stage.rng().chance(650_000) {
             stage.plan.sampled.push(format!("operators: {about}"));
             add(&mut stage);
         }

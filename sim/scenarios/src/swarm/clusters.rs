@@ -1,6 +1,6 @@
 //! The usual servers, knobs and clients of each lab, to which a swarm adds its features.
 
-use crate::feature::Lab;
+use crate::feature::{Aspect, Feature, Lab};
 use crate::kv::load::{Load, Mix};
 use labrpc::sim::SimDuration;
 use sim_model::kit::builder::PlanBuilder;
@@ -10,6 +10,17 @@ use sim_model::plan::{KvOp, Plan, ReadMode, Selector};
 /// The longest pause before an operation of a client.
 pub(super) const PAUSE: SimDuration = SimDuration::millis(360);
 const SERVERS: &[u32] = &[5, 5, 5, 5, 5, 7, 4, 3];
+
+/// Raft takes most of the time of a run, but a mistake between groups does not depend on it.
+pub(super) const LONE_SERVERS: Feature = Feature {
+    name: "lone-servers",
+    about: "each group has only one server, so every crash interrupts its moves and transactions",
+    labs: &[Lab::Shards],
+    percent: 65,
+    excludes: &[Aspect::Members, Aspect::DataLoss],
+    install: |_, plan, _| plan.servers = 1,
+    ..Feature::FAULT
+};
 
 /// A plan whose clients are active for about this long.
 pub(super) fn usual(lab: Lab, builder: &mut PlanBuilder, length: SimDuration) -> Plan {

@@ -30,6 +30,7 @@ use sim_model::plan::{Action, Fault, Op, Plan, SETTINGS};
 /// All features, in the order in which they change a plan. Each may rely on the earlier ones.
 const FEATURES: &[&[Feature]] = &[
     &[
+        clusters::LONE_SERVERS,
         transaction_load::FEATURE,
         shard::transactions::FEATURE,
         extended_load::FEATURE,

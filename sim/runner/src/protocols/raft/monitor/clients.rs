@@ -83,8 +83,8 @@ impl RaftMonitor {
 
     /// A server has answered a read that began at this time. Returns whether the run ends.
     pub fn is_read_unconfirmed(&mut self, node: NodeId, began: Time) -> bool {
-        let Some(confirmers) = self.confirmations.as_ref().and_then(|it| it.since(node, began))
-        else {
+        let confirmations = self.confirmations.as_ref().filter(|_| self.leases.is_none());
+        let Some(confirmers) = confirmations.and_then(|it| it.since(node, began)) else {
             return false;
         };
         if !self.oracles.ghost_state_of_server(node).quorums_of(node).suffice(confirmers) {

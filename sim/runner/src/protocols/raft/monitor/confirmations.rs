@@ -36,6 +36,10 @@ impl Confirmations {
         Confirmations { questions, answers, ..Confirmations::default() }
     }
 
+    pub(super) fn is_about_read(&self, packet: &Packet) -> bool {
+        self.questions.contains(&packet.kind) || self.answers.contains(&packet.kind)
+    }
+
     /// If this packet answers the read of a follower: the earliest time at which the leader can
     /// have learned of that read. A leader answers in the order of the questions.
     pub(super) fn answered_read(&mut self, packet: &Packet) -> Option<Time> {

@@ -22,7 +22,7 @@ pub(super) struct Leases {
     restarted: BTreeMap<NodeId, Time>,
     /// The terms in which a leader has begun a transfer.
     transfers: Vec<Term>,
-    /// The servers that a leader has ever chosen for a transfer.
+    /// The servers that a leader may ever have asked to campaign.
     successors: NodeSet,
 }
 
@@ -40,6 +40,11 @@ impl Leases {
         self.restarted.insert(node, now);
     }
 
+    /// A leader also hands over when it has removed itself, and then reports no transfer.
+    pub(super) fn asked_to_campaign(&mut self, node: NodeId) {
+        self.successors = self.successors.or(node.into());
+    }
+
     /// `known` has not learned of the event yet.
     pub(super) fn emitted(
         &mut self,
@@ -50,10 +55,7 @@ impl Leases {
         let term = known.memory(node).map(|memory| memory.term);
         match *event {
             Event::Recovered { term: Term(0), .. } => _ = self.restarted.remove(&node),
-            Event::Transfer { to } => {
-                self.transfers.extend(term);
-                self.successors = self.successors.or(to.into());
-            }
+            Event::Transfer { .. } => self.transfers.extend(term),
             Event::Term { vote: Some(candidate), .. }
                 if candidate != node && !self.successors.contains(candidate) =>
             {

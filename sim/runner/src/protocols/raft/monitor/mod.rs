@@ -29,7 +29,7 @@ use leases::Leases;
 use read_ages::ReadAges;
 use shards::ShardTracker;
 use sim_model::system::SystemUnderTest;
-use sim_model::system::{DiskPart, DurableChange, MessageClass};
+use sim_model::system::{DiskPart, DurableChange, MessageClass, MessageSummary};
 use sim_oracle::ClusterOracle;
 use sim_oracle::{
     Fact, GroupIndex, Oracles, ServiceMarks, Violation, hash_of_command, hash_of_payload,
@@ -134,7 +134,7 @@ impl RaftMonitor {
         });
         let violation = self.oracles.sent(stamp, packet, &Fact::Sent { packet, wire });
         self.ledger.violate_if(violation);
-        if let Some(began) = asked.filter(|_| self.leases.is_none()) {
+        if let Some(began) = asked {
             self.is_read_unconfirmed(packet.from, began);
         }
     }
@@ -146,6 +146,12 @@ impl RaftMonitor {
         let violation = self.oracles.delivered(stamp, packet, &Fact::Delivered { packet, wire });
         if let Some(confirmations) = &mut self.confirmations {
             confirmations.delivered(stamp.at, packet, wire);
+            // A TimeoutNow request has this summary.
+            if let (Some(leases), Some(MessageSummary::Other { .. })) = (&mut self.leases, wire)
+                && !confirmations.is_about_read(packet)
+            {
+                leases.asked_to_campaign(packet.to);
+            }
         }
         if let Some(ages) = &mut self.ages {
             ages.delivered(stamp.at, packet, wire);
