@@ -42,6 +42,7 @@ pub(super) struct RingDriver {
     /// [`BATCH`], unless a simulation lowers it.
     batch: usize,
     has_room: bool,
+    checks_gauges: bool,
     /// The requests that wait for their replies, by number, and whether each wants a ticket.
     requests: BTreeMap<u64, (Request, bool)>,
     answers: Vec<(Request, ClerkAnswer)>,
@@ -63,6 +64,7 @@ impl RingDriver {
             damage,
             batch: settings::RING_INPUTS.limit(&env.tuning(), BATCH),
             has_room: true,
+            checks_gauges: crate::gauge::are_checked(&env.tuning()),
             requests: BTreeMap::new(),
             answers: Vec::new(),
             transfer_logs: BTreeMap::new(),
@@ -144,6 +146,9 @@ impl RingDriver {
         }
         if inputs.iter().any(depends_on_links) {
             node.set_receiving_from(self.env.receiving_from());
+        }
+        if self.checks_gauges && inputs.iter().any(|it| !matches!(it, DriverInput::Durable)) {
+            self.storage.check_gauges(&node);
         }
         inputs.drain(..).for_each(|input| self.step(&mut node, now, input));
         // After either failure, no effect of these steps leaves the node.

@@ -85,6 +85,7 @@ pub(super) struct RingStorage {
     rewritten: u64,
     /// The size of the write buffer. The memory engine has no limit.
     buffer_bytes: u64,
+    cache_bytes: u64,
     is_requested: bool,
     /// When the node next checks whether a checkpoint would return room.
     room_check: Option<Sleep>,
@@ -98,6 +99,7 @@ impl RingStorage {
             env: start.env.clone(),
             upkeep: checkpoints.reclaim_space(&latest, UPKEEP_PAUSE),
             buffer_bytes: if latest.file.is_some() { start.engine.buffer_bytes } else { u64::MAX },
+            cache_bytes: start.engine.cache_bytes,
             checkpoints,
             jobs: Some(jobs),
             latest,
@@ -116,6 +118,19 @@ impl RingStorage {
     /// False while the disk is so far behind that the node must take no input.
     pub fn has_room(&self, node: &RingNode) -> bool {
         node.store.changed_bytes / 2 <= self.buffer_bytes
+    }
+
+    /// For a simulation, before the node takes a message or a request.
+    pub fn check_gauges(&self, node: &RingNode) {
+        let changed = node.store.changed_bytes / 2;
+        crate::gauge::check(
+            "buffer_bytes",
+            "bytes in each of its buffers",
+            changed,
+            self.buffer_bytes,
+        );
+        let cached = self.checkpoints.cache_stats().bytes;
+        crate::gauge::check("cache_bytes", "bytes in its cache", cached, self.cache_bytes);
     }
 
     fn is_due(&self, node: &RingNode, log: &Persister) -> bool {

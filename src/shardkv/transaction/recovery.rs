@@ -49,7 +49,11 @@ impl Recovery {
         if !is_leader || machine.open_transactions().next().is_none() && self.timer.is_none() {
             self.timer = None;
             self.open.clear();
-            return self.running.clear();
+            // Each poll of an idle server comes here, and `clear` allocates.
+            if !self.running.is_empty() {
+                self.running.clear();
+            }
+            return;
         }
         while self
             .timer

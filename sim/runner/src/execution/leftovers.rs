@@ -4,9 +4,12 @@ use super::plan_runner::{PlanRunner, Stop};
 use labrpc::NodeId;
 use labrpc::settings::EXPECT_REST;
 use labrpc::sim::{DiskVersion, NodeSet, SimDuration};
+use std::time::Duration;
 
 /// Longer than the time for which a server keeps an export, even by a clock at half speed.
 const QUIET: SimDuration = SimDuration::secs(70);
+/// Looking at all servers is expensive. An odd interval does not keep step with their periodic work.
+const INTERVAL: Duration = Duration::from_millis(97);
 /// The file in which a disk engine receives a snapshot.
 const INCOMING: &str = "state.incoming";
 
@@ -32,9 +35,14 @@ impl PlanRunner {
             runner.up().and(servers).iter().find_map(|node| Some((node, runner.leftover(node)?)))
         };
         let deadline = self.lab.now() + QUIET.0;
-        self.wait_until(deadline, |runner| find(runner).is_none().then_some(())).await;
-        let Some((node, what)) = find(self) else { return Ok(()) };
-        self.violate("leftovers", format!("{node} still has {what} after {QUIET} without work"))
+        while let Some((node, what)) = find(self) {
+            if self.lab.now() >= deadline {
+                let detail = format!("{node} still has {what} after {QUIET} without work");
+                return self.violate("leftovers", detail);
+            }
+            self.lab.sleep(INTERVAL).await;
+        }
+        Ok(())
     }
 
     fn leftover(&self, node: NodeId) -> Option<String> {
