@@ -49,7 +49,7 @@ pub(crate) const OF_RING: Feature = Feature {
     about: "the disks of a ring fill, and deletes or a new server free up space",
     labs: &[Lab::Ring],
     needs: |it| it.supports(settings::RING_ENGINES.name),
-    weight: 4,
+    weight: 6,
     install: |builder, plan, _| *plan = ring::fill_ring(builder),
     ..OF_STORE
 };

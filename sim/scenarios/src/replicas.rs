@@ -34,7 +34,7 @@ pub(crate) const OF_RING: Feature = Feature {
     about: "one mechanism of a ring's node is strained; it needs no repair, and nothing is left over",
     labs: &[Lab::Ring],
     needs: |it| it.supports(settings::RING_ENGINES.name),
-    weight: 12,
+    weight: 9,
     install: |builder, plan, _| *plan = strain_ring(builder),
     ..OF_STORE
 };

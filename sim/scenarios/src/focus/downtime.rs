@@ -18,7 +18,7 @@ pub(super) const FOCUS: Feature = Feature {
     about: "all servers are down for seconds while keys expire; one wall clock may be wrong",
     labs: &[Lab::Shards],
     needs: |it| it.supports(settings::PUNCTUAL_EXPIRY.name),
-    weight: 6,
+    weight: 12,
     install,
     ..Feature::FOCUS
 };
@@ -26,7 +26,6 @@ pub(super) const FOCUS: Feature = Feature {
 const KEYS: u64 = 6;
 
 fn install(builder: &mut PlanBuilder, plan: &mut Plan, duration: SimDuration) {
-    plan.servers = plan.servers.max(3);
     plan.knobs.noop = builder.abilities.noop;
     plan.knobs.max_pending = Knobs::default().max_pending;
     let rng = &mut builder.rng;
@@ -52,13 +51,15 @@ fn install(builder: &mut PlanBuilder, plan: &mut Plan, duration: SimDuration) {
         plan.set(settings::WALL_CLOCK_STEPS.name, rng.in_range(1..=2));
     } else {
         plan.set(settings::PUNCTUAL_EXPIRY.name, 1);
+        plan.servers = *rng.pick(&[1, 1, 3]);
     }
     let nth = rng.below(plan.servers.into()) as usize;
     for _ in 0..duration.0.as_secs().div_ceil(5) {
         plan.sleep_millis(builder.rng.in_range(1_500..=3_000));
         for group in (1..=plan.groups).filter(|_| has_wrong_clock) {
             let who = s(plan.group_servers(group)[nth].0);
-            plan.act(Action::ClockJump { who, by: SimDuration::secs(60) });
+            plan.act(Action::ClockJump { who: who.clone(), by: SimDuration::secs(60) });
+            plan.act(Action::Transfer { to: who });
         }
         plan.script.extend(data_move(builder, plan).map(Step::Do));
         plan.sleep_millis(builder.rng.below(300));

@@ -16,7 +16,7 @@ pub(super) const FOCUS: Feature = Feature {
     about: "a server of a ring has the only copies of some writes, and faults strike while it passes them on",
     labs: &[Lab::Ring],
     needs: |it| it.ring_abilities.sloppy_quorums,
-    weight: 10,
+    weight: 7,
     install: |builder, plan, duration| {
         let (it, others) = (|| Selector::s(1), || Selector::s(1).not());
         plan.knobs.ring.quorums = RingQuorums { r: 1, w: 1, sloppy: true };

@@ -52,7 +52,6 @@ fn install(builder: &mut PlanBuilder, plan: &mut Plan, duration: SimDuration) {
         plan.knobs.change_log_bytes = size_between(rng, 500, 3_000) as u32;
         let pages = (0..60).map(|_| read_page(rng, builder.abilities.transactions)).collect();
         add_steady_client(plan, duration, pages);
-        limit_receipts(rng, plan);
     }
     for op in plan.clients.iter_mut().flat_map(|client| &mut client.ops) {
         if let Op::Write { size, .. } = op {
@@ -104,21 +103,6 @@ fn read_page(rng: &mut Rng, can_watch: bool) -> KvOp {
         0 => KvOp::Scan { prefix, limit },
         1..4 if can_watch => KvOp::Watch { prefix, store_of: Some("s".into()), from_now: false },
         _ => KvOp::NextPage { limit },
-    }
-}
-
-/// All clients retry their appends, so they evict each other's receipts before the retries.
-fn limit_receipts(rng: &mut Rng, plan: &mut Plan) {
-    if plan.groups == 1 {
-        return;
-    }
-    plan.set(settings::RECEIPTS.name, rng.in_range(1..=3));
-    for op in plan.clients.iter_mut().flat_map(|client| &mut client.ops) {
-        if let Op::Kv { op, .. } = op
-            && let KvOp::Append { key, value } = op.clone()
-        {
-            *op = KvOp::AppendTwice { key, value };
-        }
     }
 }
 

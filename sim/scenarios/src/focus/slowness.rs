@@ -16,7 +16,7 @@ pub(super) const FOCUS: Feature = Feature {
     // A store's clients would only fill the log while the servers wait for their disks.
     labs: &[Lab::Raft, Lab::Controller],
     needs: |it| it.supports(settings::STRICT_CHECKS.name),
-    weight: 4,
+    weight: 2,
     install,
     ..Feature::FOCUS
 };

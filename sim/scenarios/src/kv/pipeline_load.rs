@@ -42,7 +42,7 @@ const AMOUNTS: [&str; 12] = [
 fn add_pipelines(builder: &PlanBuilder, plan: &mut Plan) {
     let mut rng = builder.separate_rng("pipelines");
     let keys: BTreeSet<String> = plan.service_ops().into_iter().filter_map(key_of).collect();
-    let (share, expiring) = (*rng.pick(&[30_000, 80_000]), *rng.pick(&[0, 300_000]));
+    let (share, expiring) = (*rng.pick(&[50_000, 150_000]), *rng.pick(&[0, 300_000]));
     let (keys, mut count) = (Vec::from_iter(keys), 0);
     for op in plan.clients.iter_mut().flat_map(|client| &mut client.ops) {
         let Op::Kv { op, .. } = op else { continue };

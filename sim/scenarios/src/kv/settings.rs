@@ -1,10 +1,10 @@
 //! The features that configure a service.
 
 use crate::feature::{Aspect, Feature, Lab};
-use labrpc::settings::{DISK_ROOM_LEFT, ROOM_MARGIN_BYTES};
+use labrpc::settings::{DISK_ROOM_LEFT, RECEIPTS, ROOM_MARGIN_BYTES};
 use labrpc::sim::SimDuration;
 use sim_model::kit::builder::size_between;
-use sim_model::plan::{Engines, Knobs, Op};
+use sim_model::plan::{Engines, Knobs, KvOp, Op};
 use sim_model::{ClusterProcedure, Operator, OperatorCommand, Procedure};
 use std::time::Duration;
 
@@ -28,6 +28,26 @@ pub(crate) const FEW_SESSIONS: Feature = Feature {
                 });
                 let Some(first) = pauses.next() else { continue };
                 first.0 += pauses.map(|pause| std::mem::take(pause).0).sum::<Duration>();
+            }
+        }
+    },
+    ..Feature::WORKLOAD
+};
+
+pub(crate) const FEW_RECEIPTS: Feature = Feature {
+    name: "few-receipts",
+    about: "clients repeat their appends, and evict each other's receipts in between",
+    labs: &[Lab::Shards],
+    needs: |it| it.supports(RECEIPTS.name),
+    percent: 20,
+    changes: &[Aspect::Cluster, Aspect::EdgeCases],
+    install: |builder, plan, _| {
+        plan.set(RECEIPTS.name, builder.rng.in_range(1..=3));
+        for op in plan.clients.iter_mut().flat_map(|client| &mut client.ops) {
+            if let Op::Kv { op, .. } = op
+                && let KvOp::Append { key, value } = op.clone()
+            {
+                *op = KvOp::AppendTwice { key, value };
             }
         }
     },

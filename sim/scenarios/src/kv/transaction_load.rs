@@ -31,6 +31,9 @@ pub(crate) const LONG_CLOCK_JUMPS: Feature = Feature {
     percent: 25,
     changes: &[Aspect::Faults, Aspect::ClockJumps],
     install: |builder, plan, duration| {
+        let ttl = PlannedTtl::millis(2_000);
+        let set = |nth| KvOp::txn([PlannedOp::set(&format!("jump{nth}"), "v", ttl)]);
+        super::add_steady_client(plan, duration, (0..8).map(set).collect());
         for at in builder.times(duration, DurationRange::millis(500, 4_000)) {
             let by = SimDuration::millis(builder.rng.in_range(1_000..=4_000));
             plan.at(at, Action::ClockJump { who: Selector::Leader, by });

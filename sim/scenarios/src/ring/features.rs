@@ -28,6 +28,7 @@ pub(crate) const FEATURES: &[Feature] = &[
         about: "a partition leaves R and W members on each side, and every operation must succeed",
         labs: &[Lab::Ring],
         needs: |it| it.ring_abilities.sloppy_quorums,
+        weight: 6,
         install: available_on_both_sides,
         ..Feature::FOCUS
     },

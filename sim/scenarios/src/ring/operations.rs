@@ -23,7 +23,7 @@ pub(crate) const FOCUS: Feature = Feature {
     about: "operators move, replace, remove, back up and restore under faults",
     labs: &[Lab::Ring],
     needs: |it| it.supports(settings::RING_ENGINES.name),
-    weight: 26,
+    weight: 30,
     excludes: &[Aspect::Cluster],
     install: |builder, plan, _| *plan = draw(builder),
     ..Feature::FOCUS

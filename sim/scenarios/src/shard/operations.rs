@@ -13,7 +13,8 @@ use labrpc::{NodeId, Rng, settings};
 use sim_model::kit::builder::{PlanBuilder, size_between};
 use sim_model::kit::dsl::{ScriptSteps, idle_client, s};
 use sim_model::plan::{
-    Action, Client, Engines, Knobs, KvOp, MessageClass, Op, Plan, Selector, Trigger, TriggerEvent,
+    Action, Client, Engines, Knobs, KvOp, MessageClass, Op, Plan, ReadMode, Selector, Trigger,
+    TriggerEvent,
 };
 use sim_model::{ClusterProcedure, OperatorCommand};
 
@@ -22,7 +23,7 @@ pub(crate) const FOCUS: Feature = Feature {
     about: "operators move shards, change members, back up and watch under faults",
     labs: &[Lab::Shards],
     needs: |it| it.has_extended_ops,
-    weight: 28,
+    weight: 36,
     excludes: &[Aspect::Cluster, Aspect::FreeSpace, Aspect::Operators],
     install: |builder, plan, _| *plan = draw(builder),
     ..Feature::FOCUS
@@ -57,8 +58,10 @@ fn draw(builder: &mut PlanBuilder) -> Plan {
     let mut plan = builder.plan_with_knobs(SERVERS);
     let rng = &mut builder.rng;
     (plan.groups, plan.voters) = (*rng.pick(&[3, 3, 4]), Some(SERVERS - 1));
-    plan.knobs.shards = *rng.pick(&[4, 4, 10, 20]);
+    plan.knobs.shards = *rng.pick(&[4, 4, 4, 6, 10, 20]);
     plan.knobs.shard_chunk = *rng.pick(&[50, 200, 2_000]);
+    // A quarter of the messages would only confirm reads.
+    plan.knobs.reads = *rng.pick(&[ReadMode::Index, ReadMode::Lease, ReadMode::Lease]);
     plan.knobs.snapshot_every = None;
     plan.knobs.snapshot_bytes = *rng.pick(&[None, Some(1_000), Some(4_000)]);
     plan.knobs.chunk = *rng.pick(&[128, 512, 4 << 10]);

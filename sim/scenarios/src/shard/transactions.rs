@@ -3,11 +3,13 @@
 use crate::feature::{Feature, Lab};
 use crate::kv::load::{Load, Mix};
 use crate::kv::transaction_load::{TxnLoad, keys_beside};
-use labrpc::sim::SimDuration;
+use crate::messages::every;
+use crate::nemesis::NemesisSteps;
+use labrpc::sim::{DurationRange, SimDuration};
 use labrpc::{Rng, settings};
 use sim_model::PlannedCall;
 use sim_model::kit::builder::{PlanBuilder, size_between};
-use sim_model::plan::{ClientProtocol, KvOp, Op, Plan, PlannedCommand};
+use sim_model::plan::{ClientProtocol, KvOp, MessageClass, Op, Plan, PlannedCommand};
 
 pub(crate) const FEATURE: Feature = Feature {
     name: "spanning-transactions",
@@ -32,7 +34,7 @@ pub(crate) fn add_transactions_across_shards(
     mix: Mix,
 ) {
     let mut rng = builder.separate_rng("transactions across shards");
-    let ops = 4 * duration.0.as_secs().min(10) as u32;
+    let ops = 6 * duration.0.as_secs().min(10) as u32;
     // These keys are also those of the other clients.
     let keys = Vec::from_iter((0..rng.in_range(2..=4)).map(|nth| format!("k{nth}")));
     let expiring = *rng.pick(&[0, 0, 200_000, 600_000]);
@@ -58,6 +60,11 @@ pub(crate) fn add_transactions_across_shards(
         }
     }
     plan.clients.extend(clients);
+    if rng.chance(600_000) {
+        // Otherwise the steps of a transaction reach all groups at almost the same time.
+        let requests = every(MessageClass::ClientRequest).share(300_000);
+        plan.at(SimDuration::micros(1), requests.delay("skew", DurationRange::millis(5, 100)));
+    }
     if rng.chance(400_000) {
         plan.set(settings::STALLED_COORDINATORS.name, size_between(&mut rng, 10_000, 100_000));
     }

@@ -4,8 +4,6 @@ use super::features;
 use crate::feature::{Aspect, Feature, Lab};
 use sim_model::kit::builder::PlanBuilder;
 
-/// The weight of the runs that have random faults instead of a focus.
-const WITHOUT_FOCUS: u64 = 20;
 /// 2^64 divided by the golden ratio. Its multiples spread evenly, so that each focus gets its share
 /// even of a short campaign.
 const GOLDEN: u64 = 0x9e37_79b9_7f4a_7c15;
@@ -38,7 +36,7 @@ pub(super) fn choose(lab: Lab, selection: Selection, builder: &PlanBuilder) -> C
         Some(feature) if feature.weight > 0 => Some(feature),
         _ => {
             let allows = |focus: &&Feature| required.is_none_or(|it| it.goes_with_focus(focus));
-            focus_of_seed(candidates.iter().copied().filter(allows), builder.seed)
+            focus_of_seed(lab, candidates.iter().copied().filter(allows), builder.seed)
         }
     };
     let mut chosen = Vec::from_iter(focus.into_iter().chain(required));
@@ -58,10 +56,13 @@ pub(super) fn choose(lab: Lab, selection: Selection, builder: &PlanBuilder) -> C
 }
 
 fn focus_of_seed(
+    lab: Lab,
     features: impl Iterator<Item = &'static Feature>,
     seed: u64,
 ) -> Option<&'static Feature> {
-    let mut shares = vec![None; WITHOUT_FOCUS as usize];
+    // Most focuses aim at one group, and the other labs test that in less time.
+    let without_focus = if lab == Lab::Shards { 55 } else { 20 };
+    let mut shares = vec![None; without_focus];
     features.for_each(|it| shares.extend((0..it.weight).map(|_| Some(it))));
     shares[((u128::from(seed.wrapping_mul(GOLDEN)) * shares.len() as u128) >> 64) as usize]
 }

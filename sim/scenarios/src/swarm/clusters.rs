@@ -71,7 +71,7 @@ fn store(builder: &mut PlanBuilder, ops: u32) -> Plan {
 fn shards(builder: &mut PlanBuilder, ops: u32, length: SimDuration) -> Plan {
     let mut plan = service(builder, 3);
     plan.groups = *builder.rng.pick(&[3, 3, 3, 4]);
-    plan.knobs.shards = *builder.rng.pick(&[10, 10, 4, 16]);
+    plan.knobs.shards = *builder.rng.pick(&[4, 4, 4, 6, 10, 16]);
     plan.knobs.shard_chunk = *builder.rng.pick(&[200, 200, 50, 2_000]);
     plan.clients = vec![idle_client(Selector::All)];
     let groups: Vec<u32> = (2..=plan.groups).collect();

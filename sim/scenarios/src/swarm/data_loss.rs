@@ -38,6 +38,7 @@ pub(super) const FEATURES: &[Feature] = &[
         about: "the log of a server is damaged while only a bare majority has its entries",
         // Only a system with engines can repair a log.
         needs: |it| it.abilities.engines,
+        percent: 25,
         install: damage_logs,
         ..LOSS
     },

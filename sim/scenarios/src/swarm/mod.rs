@@ -36,6 +36,7 @@ const FEATURES: &[&[Feature]] = &[
         extended_load::FEATURE,
         pipeline_load::FEATURE,
         settings::FEW_SESSIONS,
+        settings::FEW_RECEIPTS,
         settings::ENGINES,
         large_state::FEATURE,
         node_knobs::FEATURE,
