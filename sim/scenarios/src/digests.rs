@@ -2,7 +2,8 @@
 //! writes until a snapshot contains that state.
 
 use crate::messages::every;
-use crate::shard::two_groups::{AssignSteps, G2, G3, WRITER, key_of, put_in, two_groups};
+use crate::shard::AdministratorSteps;
+use crate::shard::two_groups::{G2, G3, WRITER, key_of, put_in, two_groups};
 use sim_model::kit::Requirement::{GroupMessageKinds, SnapshotDigests, Transactions};
 use sim_model::kit::Scenario;
 use sim_model::kit::bounds::BoundSteps;

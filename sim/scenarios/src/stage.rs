@@ -1,10 +1,11 @@
 //! What the stories about operators share, on a ring and on a sharded cluster.
 
+use crate::kv::{add_client, get, put};
 use crate::nemesis::NemesisSteps;
 use labrpc::sim::SimDuration;
 use labrpc::{NodeId, Rng};
 use sim_model::kit::builder::{PlanBuilder, size_between};
-use sim_model::plan::{Action, Plan};
+use sim_model::plan::{Action, KvOp, Op, Plan};
 use sim_model::{Operator, OperatorCommand, Procedure};
 
 /// What a story is about, and the function that adds it to a plan.
@@ -21,6 +22,17 @@ pub(crate) struct Stage<'a> {
 /// One undisturbed attempt, after this many milliseconds.
 pub(crate) fn command(after: u64, run: impl Into<Procedure>) -> OperatorCommand {
     OperatorCommand::new(SimDuration::millis(after), run.into())
+}
+
+/// A client writes keys once, the `early` ones quickly. From a time on, another reads and deletes
+/// the first, one every `pause`. No later write hides that such a key is lost, or has returned.
+pub(crate) fn add_lasting_keys(plan: &mut Plan, early: u64, from: SimDuration, pause: u64) {
+    let op = |millis, op| Op::Kv { after: SimDuration::millis(millis), op };
+    let key = |nth| format!("once{nth}");
+    let write = |nth| op(if nth < early { 40 } else { 275 }, put(&key(nth), "v"));
+    let delete = |nth| [op(pause, get(&key(nth))), op(0, KvOp::Delete { key: key(nth) })];
+    add_client(plan, SimDuration::ZERO, (0..50 + early / 2).map(write).collect());
+    add_client(plan, from, (0..9).flat_map(delete).collect());
 }
 
 impl Stage<'_> {

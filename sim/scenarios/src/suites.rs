@@ -54,18 +54,14 @@ pub fn kv(system: Arc<dyn SystemUnderTest>) -> Suite {
 
 /// The suite of a shard controller.
 pub fn master(system: Arc<dyn SystemUnderTest>) -> Suite {
-    Suite::of(
-        system,
-        [
-            shard::master::SCENARIOS,
-            swarm::MASTER_SWARMS,
-            shard::master_targeted::SCENARIOS,
-            shard::limits::MASTER_SCENARIOS,
-            digests::OF_MASTER,
-        ]
-        .into_iter()
-        .flatten(),
-    )
+    let all = [
+        shard::master::SCENARIOS,
+        swarm::MASTER_SWARMS,
+        shard::master_targeted::SCENARIOS,
+        shard::limits::MASTER_SCENARIOS,
+        digests::OF_MASTER,
+    ];
+    Suite::of(system, all.into_iter().flatten())
 }
 
 /// The suite of a sharded key/value store, whose controller is group 1.

@@ -62,13 +62,23 @@ pub trait ScriptSteps {
     /// Makes a server campaign, and waits until it leads.
     fn elect(&mut self, who: u32) -> &mut Plan;
 
-    /// Cuts the power of a server at its next `effect`, such as a write or a send. The parameter
+    /// Cuts the power of a server at its `nth` next `effect`, such as a write or a send. The parameter
     /// `on` selects the effect: it is a prefix of the file name, the message kind or the event
     /// name. The server restarts 10 ms later.
-    fn power_off_at(&mut self, who: u32, effect: Effect, on: &str, edge: CrashTiming) -> &mut Plan;
+    fn power_off_at(
+        &mut self,
+        who: u32,
+        effect: Effect,
+        on: &str,
+        nth: u32,
+        edge: CrashTiming,
+    ) -> &mut Plan;
 
     /// Starts servers and waits until they are running.
     fn boot(&mut self, who: Selector) -> &mut Plan;
+
+    /// Restarts servers, so that they remember no live leader when a candidate asks for their vote.
+    fn reboot(&mut self, who: Selector) -> &mut Plan;
 
     /// Sets the desired voters.
     fn reconfigure(&mut self, voters: Selector) -> &mut Plan;
@@ -97,22 +107,26 @@ impl ScriptSteps for Plan {
         self.campaign(s(who)).wait_leader(s(who))
     }
 
-    fn power_off_at(&mut self, who: u32, effect: Effect, on: &str, edge: CrashTiming) -> &mut Plan {
+    fn power_off_at(
+        &mut self,
+        who: u32,
+        effect: Effect,
+        on: &str,
+        nth: u32,
+        edge: CrashTiming,
+    ) -> &mut Plan {
         let back_after = Some(SimDuration::millis(10));
-        self.act(Action::CrashAt {
-            who: s(who),
-            effect,
-            on: on.into(),
-            nth: 1,
-            edge,
-            power: true,
-            back_after,
-        })
+        let who = s(who);
+        self.act(Action::CrashAt { who, effect, on: on.into(), nth, edge, power: true, back_after })
     }
 
     fn boot(&mut self, who: Selector) -> &mut Plan {
         self.restart(who.clone());
         self.expect_soon(Condition::Up(who), 10_000).sleep(SETTLE)
+    }
+
+    fn reboot(&mut self, who: Selector) -> &mut Plan {
+        self.crash(who.clone()).boot(who)
     }
 
     fn reconfigure(&mut self, voters: Selector) -> &mut Plan {

@@ -7,6 +7,7 @@ use crate::feature::Feature;
 use crate::nemesis::{NemesisSteps, crash, frequent_snapshots, it};
 use labrpc::settings;
 use labrpc::sim::{DiskConditions, DurationRange, SimDuration};
+use sim_model::kit::bounds::BoundSteps;
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::kit::faults;
 use sim_model::plan::{Action, Engines, Plan, Selector, TriggerEvent};
@@ -41,11 +42,11 @@ fn install(builder: &mut PlanBuilder, plan: &mut Plan, duration: SimDuration) {
         let sync_error = *rng.pick(&[50_000, 100_000, 300_000]);
         let healthy = plan.disk.clone();
         let conditions = DiskConditions { sync_error, ..healthy.clone() };
-        plan.sleep(SimDuration::millis(rng.below(1_000))).bind("failing", rng.pick(&who).clone());
+        plan.sleep_millis(rng.below(1_000)).bind("failing", rng.pick(&who).clone());
         plan.act(Action::Disk { who: failing(), conditions });
-        plan.sleep(SimDuration::millis(rng.in_range(500..=3_000)));
+        plan.sleep_millis(rng.in_range(500..=3_000));
         plan.act(Action::Disk { who: failing(), conditions: healthy });
-        plan.sleep(SimDuration::millis(rng.below(1_000))).act(crash(failing(), true));
+        plan.sleep_millis(rng.below(1_000)).act(crash(failing(), true));
     }
     plan.sleep(SimDuration::secs(1));
 }

@@ -93,6 +93,7 @@ pub const SCENARIOS: &[Scenario] = &[
 /// The number of keys that [`fill`] writes, and the usual size of a value in bytes.
 const KEYS: u32 = 40;
 const VALUE: usize = 200;
+const EDGES: &[CrashTiming] = &[CrashTiming::Before, CrashTiming::After];
 
 /// S1 leads three servers with small caches and frequent checkpoints. Client 1 is idle.
 fn cluster_on_disk(builder: &mut PlanBuilder) -> Plan {
@@ -115,8 +116,7 @@ fn cluster_with_elections(builder: &mut PlanBuilder) -> Plan {
 fn add_load(builder: &mut PlanBuilder, plan: &mut Plan, pause: u64) {
     let pause = SimDuration::millis(pause);
     let load = Load { keys: 6, mix: Mix::ALL, pause, ..Load::of(3, 80) };
-    let clients = load.clients(builder, plan.clients.len() + 1);
-    plan.clients.extend(clients);
+    plan.clients.extend(load.clients(builder, plan.clients.len() + 1));
 }
 
 fn key(nth: u32) -> String {
@@ -140,15 +140,8 @@ fn power_failures(builder: &mut PlanBuilder) -> Plan {
             (Effect::Sync, 6),
             (Effect::Sync, 6),
         ]);
-        plan.act(Action::CrashAt {
-            who: s(2 + round % 2),
-            effect,
-            on: "state".into(),
-            nth: builder.rng.in_range(1..=most) as u32,
-            edge: *builder.rng.pick(&[CrashTiming::Before, CrashTiming::After]),
-            power: true,
-            back_after: Some(SimDuration::millis(10)),
-        });
+        let nth = builder.rng.in_range(1..=most) as u32;
+        plan.power_off_at(2 + round % 2, effect, "state", nth, *builder.rng.pick(EDGES));
         // Enough for several checkpoints. An append that is applied twice shows in its value.
         for nth in 0..20 {
             let key = key(nth % 4);
@@ -169,15 +162,10 @@ fn interrupted_conversion(builder: &mut PlanBuilder) -> Plan {
     }
     fill(&mut plan, VALUE);
     for server in 1..=3 {
-        plan.sleep_millis(300).power_off(s(server)).act(Action::CrashAt {
-            who: s(server),
-            effect: *builder.rng.pick(&[Effect::Write, Effect::Sync]),
-            on: "state".into(),
-            nth: builder.rng.in_range(1..=16) as u32,
-            edge: *builder.rng.pick(&[CrashTiming::Before, CrashTiming::After]),
-            power: true,
-            back_after: Some(SimDuration::millis(10)),
-        });
+        let effect = *builder.rng.pick(&[Effect::Write, Effect::Sync]);
+        let nth = builder.rng.in_range(1..=16) as u32;
+        plan.sleep_millis(300).power_off(s(server));
+        plan.power_off_at(server, effect, "state", nth, *builder.rng.pick(EDGES));
         plan.restart(s(server)).sleep_millis(2_000);
     }
     (0..KEYS).for_each(|nth| _ = plan.invoke(1, get(&key(nth))));
@@ -199,7 +187,7 @@ fn slow_checkpoints(builder: &mut PlanBuilder) -> Plan {
 
 fn crash_before_compaction(builder: &mut PlanBuilder) -> Plan {
     let mut plan = cluster_on_disk(builder);
-    plan.power_off_at(2, Effect::Emit, "compacted", CrashTiming::Before);
+    plan.power_off_at(2, Effect::Emit, "compacted", 1, CrashTiming::Before);
     add_load(builder, &mut plan, 20);
     plan.await_clients();
     plan

@@ -21,6 +21,7 @@ pub(crate) mod transactions;
 pub use follower_reads::read_throughput;
 
 use labrpc::sim::SimDuration;
+use sim_model::kit::bounds::BoundSteps;
 use sim_model::kit::builder::{ELECTION_TIMEOUT, PlanBuilder};
 use sim_model::kit::dsl::idle_client;
 use sim_model::plan::{Action, Client, KvOp, Op, Plan, Selector};
@@ -71,19 +72,19 @@ impl ServiceFaultSteps for Plan {
             let part = builder.rng.in_range(1..=u64::from(self.servers) - 1) as usize;
             self.act(Action::Partition(vec![Selector::All.any(part as u32)]));
             let pause = ELECTION_TIMEOUT.0.as_millis() as u64 + builder.rng.below(200);
-            self.sleep(SimDuration::millis(pause));
+            self.sleep_millis(pause);
         }
         self.act(Action::Heal)
     }
 
     fn pause_clients(&mut self, builder: &mut PlanBuilder) -> &mut Plan {
         let span = SimDuration::millis(builder.rng.in_range(500..=2_000));
-        self.act(Action::PauseClients(span)).sleep(SimDuration::millis(builder.rng.below(500)))
+        self.act(Action::PauseClients(span)).sleep_millis(builder.rng.below(500))
     }
 
     fn restart_all(&mut self, power: bool) -> &mut Plan {
         self.act(Action::Crash { who: Selector::All, power })
-            .sleep(SimDuration::millis(500))
+            .sleep_millis(500)
             .restart(Selector::All)
     }
 }

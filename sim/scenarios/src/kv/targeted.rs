@@ -9,6 +9,7 @@ use super::{get, idle_clients, put};
 use crate::messages::sent;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::kit::Scenario;
+use sim_model::kit::bounds::BoundSteps;
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::kit::dsl::{SETTLE, ScriptSteps, controlled_cluster, s, servers};
 use sim_model::plan::{Action, KvOp, Plan, ReadMode, Selector, Step};
@@ -132,7 +133,7 @@ fn late_reply(builder: &mut PlanBuilder) -> Plan {
         .sleep(SETTLE);
     plan.disconnect(s(1)).hold("news", MessageClass::Append, s(2), s(3)).elect(2);
     // By now the client has retried, so the log of the second leader contains the command twice.
-    plan.sleep(SimDuration::millis(1_500))
+    plan.sleep_millis(1_500)
         .release("news")
         .invoke(1, get("k"))
         .sleep(SimDuration::secs(1))
@@ -183,7 +184,7 @@ fn deposed_writes(builder: &mut PlanBuilder) -> Plan {
     for client in of_the_old {
         plan.invoke(client, append("k", &format!("{client};")));
     }
-    plan.sleep(SimDuration::millis(20)).elect(2);
+    plan.sleep_millis(20).elect(2);
     for client in of_the_new.clone() {
         plan.invoke(client, put("other", "1")).invoke(client, put("other", "2"));
     }
@@ -269,9 +270,7 @@ fn late_lease(builder: &mut PlanBuilder) -> Plan {
         .hold("answers", MessageClass::AppendReply, s(3), s(1))
         .sleep(SimDuration::secs(1));
     plan.act(Action::Cut { from: s(1), to: s(3) }).sleep(SimDuration::secs(5));
-    plan.release("answers")
-        .act(Action::Cut { from: s(3), to: s(1) })
-        .sleep(SimDuration::millis(4_300));
+    plan.release("answers").act(Action::Cut { from: s(3), to: s(1) }).sleep_millis(4_300);
     plan.act(Action::ClockJump { who: s(2), by: SimDuration::secs(30) });
     // In rare runs S3 times out at the same moment. The votes are then split, and the election
     // takes another round.

@@ -3,6 +3,7 @@
 use super::targeted::{cluster, drop_next_reply};
 use super::{ServiceFaultSteps, get, put};
 use labrpc::sim::SimDuration;
+use sim_model::kit::bounds::BoundSteps;
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::kit::dsl::{SETTLE, ScriptSteps, s};
 use sim_model::kit::{Requirement, Scenario};
@@ -106,9 +107,9 @@ fn transactions(builder: &mut PlanBuilder) -> Plan {
 fn keys_expire(builder: &mut PlanBuilder) -> Plan {
     let mut plan = cluster(builder, &[Selector::All]);
     // The first key keeps the clock of the store running, so that the others begin between ticks.
-    plan.invoke(1, expiring("first", 3_000)).sleep(SimDuration::millis(150));
+    plan.invoke(1, expiring("first", 3_000)).sleep_millis(150);
     plan.invoke(1, expiring("gone", 600)).invoke(1, expiring("kept", 600));
-    plan.sleep(SimDuration::millis(300)).invoke(1, read("gone")).invoke(1, put("kept", "new;"));
+    plan.sleep_millis(300).invoke(1, read("gone")).invoke(1, put("kept", "new;"));
     plan.sleep(SimDuration::secs(1)).invoke(1, append("gone"));
     plan.invoke(1, get("gone")).invoke(1, get("kept")).await_completed(1, 9);
     plan
@@ -128,7 +129,7 @@ fn expiry_after_restart(builder: &mut PlanBuilder) -> Plan {
 
 fn clock_jump(builder: &mut PlanBuilder) -> Plan {
     let mut plan = cluster(builder, &[Selector::All]);
-    plan.invoke(1, expiring("k", 2_000)).sleep(SimDuration::millis(300));
+    plan.invoke(1, expiring("k", 2_000)).sleep_millis(300);
     plan.act(Action::ClockJump { who: s(1), by: SimDuration::secs(5) }).sleep(SETTLE);
     plan.invoke(1, read("k")).await_completed(1, 3);
     plan

@@ -2,6 +2,7 @@
 
 use labrpc::sim::SimDuration;
 use sim_model::kit::Scenario;
+use sim_model::kit::bounds::BoundSteps;
 use sim_model::kit::builder::{ELECTION_TIMEOUT, PlanBuilder};
 use sim_model::plan::{Plan, Selector, Step};
 
@@ -25,7 +26,7 @@ pub const SCENARIOS: &[Scenario] = &[
 
 fn initial_election(builder: &mut PlanBuilder) -> Plan {
     let mut plan = builder.plan_with_knobs(3);
-    plan.check_one_leader().sleep(SimDuration::millis(500));
+    plan.check_one_leader().sleep_millis(500);
     plan.then(Step::ExpectStableTerm { span: SimDuration::secs(2) });
     plan.check_one_leader();
     plan
@@ -38,14 +39,14 @@ fn re_election(builder: &mut PlanBuilder) -> Plan {
     plan.check_one_leader().bind("first", Selector::Leader).disconnect(first.clone());
     plan.wait_leader(first.clone().not());
     // The old leader returns, and the cluster still has a leader.
-    plan.connect(first).sleep(SimDuration::millis(500)).check_one_leader();
+    plan.connect(first).sleep_millis(500).check_one_leader();
     plan.bind("second", Selector::Leader).bind("other", second.clone().not().any(1));
     plan.disconnect(second.clone().or(other.clone()));
     // No server is connected to a majority, so none may become the leader.
     let rest = second.clone().or(other.clone()).not();
     plan.then(Step::ExpectNoLeader { of: rest.or(other.clone()), after: SimDuration::secs(2) });
     plan.connect(other).wait_leader(second.clone().not());
-    plan.connect(second).sleep(SimDuration::millis(500)).check_one_leader();
+    plan.connect(second).sleep_millis(500).check_one_leader();
     plan
 }
 
@@ -55,7 +56,7 @@ fn many_elections(builder: &mut PlanBuilder) -> Plan {
     plan.check_one_leader();
     for _ in 0..10 {
         plan.bind("out", Selector::All.any(3)).disconnect(out.clone());
-        plan.sleep(SimDuration::millis(450)).wait_leader(out.clone().not()).connect(out.clone());
+        plan.sleep_millis(450).wait_leader(out.clone().not()).connect(out.clone());
     }
     plan.sleep(ELECTION_TIMEOUT).check_one_leader();
     plan

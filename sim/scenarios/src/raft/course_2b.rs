@@ -2,6 +2,7 @@
 
 use labrpc::sim::SimDuration;
 use sim_model::kit::Scenario;
+use sim_model::kit::bounds::BoundSteps;
 use sim_model::kit::builder::{ELECTION_TIMEOUT, PlanBuilder};
 use sim_model::plan::{Action, Plan, Selector, Step};
 
@@ -128,15 +129,13 @@ fn backup(builder: &mut PlanBuilder) -> Plan {
     plan.bind("mate", Selector::Followers.any(1));
     let pair = first.clone().or(mate.clone());
     // A leader and one follower collect entries that cannot be committed.
-    plan.disconnect(pair.clone().not())
-        .propose(first.clone(), 50, "lost-1")
-        .sleep(SimDuration::millis(500));
+    plan.disconnect(pair.clone().not()).propose(first.clone(), 50, "lost-1").sleep_millis(500);
     // The other three servers commit entries without them.
     plan.disconnect(pair.clone()).connect(pair.clone().not()).agree_among(50, pair.clone().not());
     // One of the three is disconnected, and the other two collect entries that cannot be committed.
     plan.bind("second", Selector::Leader);
     plan.bind("other", pair.clone().or(second.clone()).not().any(1)).disconnect(other.clone());
-    plan.propose(second, 50, "lost-2").sleep(SimDuration::millis(500));
+    plan.propose(second, 50, "lost-2").sleep_millis(500);
     // Now the majority consists of the two servers with the oldest logs and a server that has all
     // committed entries.
     plan.disconnect(Selector::All).connect(pair.clone().or(other.clone()));
@@ -150,7 +149,7 @@ fn backup(builder: &mut PlanBuilder) -> Plan {
 
 fn count(builder: &mut PlanBuilder) -> Plan {
     let mut plan = builder.plan(3);
-    plan.act(Action::Count("election".into())).check_one_leader().sleep(SimDuration::millis(50));
+    plan.act(Action::Count("election".into())).check_one_leader().sleep_millis(50);
     plan.expect_messages("election", 1, 30);
     plan.agree(Selector::All).act(Action::Count("agreement".into()));
     plan.propose(Selector::Leader, 10, "ten");
@@ -161,7 +160,7 @@ fn count(builder: &mut PlanBuilder) -> Plan {
     });
     // The course counts requests. Here each reply is a separate message.
     plan.expect_messages("agreement", 1, 2 * (10 + 1 + 3) * 3);
-    plan.sleep(SimDuration::millis(200)).act(Action::Count("idle".into())).sleep(ELECTION_TIMEOUT);
+    plan.sleep_millis(200).act(Action::Count("idle".into())).sleep(ELECTION_TIMEOUT);
     plan.expect_messages("idle", 1, 2 * 3 * 20);
     plan
 }

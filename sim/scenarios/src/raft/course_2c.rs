@@ -4,6 +4,7 @@ use crate::messages::sent;
 use labrpc::sim::{DurationRange, LatencyTail, NetConditions, SimDuration};
 use sim_model::kit::Scenario;
 use sim_model::kit::builder::{ELECTION_TIMEOUT, PlanBuilder, unreliable_network};
+use sim_model::kit::dsl::commit;
 use sim_model::plan::{Action, Client, Op, Plan, Selector, Step};
 use sim_model::system::MessageClass;
 
@@ -157,14 +158,8 @@ fn figure_8_unreliable(builder: &mut PlanBuilder) -> Plan {
         plan.act(Action::KeepConnected { at_least: 3 });
     }
     plan.connect(Selector::All).act(Action::RemoveRule("late replies".into()));
-    plan.then(Step::Agree {
-        count: 1,
-        size: 16,
-        via: Selector::All,
-        on: Selector::All,
-        // With one entry in each request, a long backlog takes a while on this network.
-        within: SimDuration::secs(120),
-    });
+    // With one entry in each request, a long backlog takes a while on this network.
+    plan.then(commit(1, Selector::All, Selector::All, SimDuration::secs(120)));
     plan
 }
 

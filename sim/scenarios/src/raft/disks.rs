@@ -129,11 +129,9 @@ fn crash_at_any_effect(builder: &mut PlanBuilder) -> Plan {
             _ => "",
         };
         let pause = *builder.rng.pick(&[2, 10, 20, 200, 2_000]);
+        let victims = [Selector::Leader, Selector::All.any(1), Selector::Followers.any(1)];
         let action = Action::CrashAt {
-            who: builder
-                .rng
-                .pick(&[Selector::Leader, Selector::All.any(1), Selector::Followers.any(1)])
-                .clone(),
+            who: builder.rng.pick(&victims).clone(),
             effect,
             on: on.into(),
             nth: builder.rng.in_range(1..=6) as u32,
@@ -157,9 +155,8 @@ fn torn_tails(builder: &mut PlanBuilder) -> Plan {
     plan.clients = builder.clients(5, 60, Selector::All, true);
     plan.sleep(SimDuration::secs(1));
     for _ in 0..8 {
-        plan.act(Action::Crash { who: Selector::All, power: true })
-            .sleep(SimDuration::millis(builder.rng.in_range(0..=50)));
-        plan.restart(Selector::All).sleep(SimDuration::millis(builder.rng.in_range(5..=1_500)));
+        plan.power_off(Selector::All).sleep_millis(builder.rng.in_range(0..=50));
+        plan.restart(Selector::All).sleep_millis(builder.rng.in_range(5..=1_500));
     }
     plan.agree(Selector::All);
     plan
@@ -175,12 +172,10 @@ fn power_failure_after_ack(builder: &mut PlanBuilder) -> Plan {
         plan.agree_among(1, Selector::Leader);
         let (spared, lost) = (Selector::bound("spared"), Selector::bound("lost"));
         plan.bind("lost", Selector::All.any(majority)).bind("spared", lost.clone().not());
-        plan.act(Action::Crash { who: lost.clone(), power: true });
+        plan.power_off(lost.clone());
         // The majority that lost power restarts first, and must still have the committed entries.
-        plan.crash(spared.clone())
-            .sleep(SimDuration::millis(builder.rng.in_range(0..=20)))
-            .restart(lost);
-        plan.sleep(SimDuration::millis(builder.rng.in_range(0..=800))).restart(spared);
+        plan.crash(spared.clone()).sleep_millis(builder.rng.in_range(0..=20)).restart(lost);
+        plan.sleep_millis(builder.rng.in_range(0..=800)).restart(spared);
     }
     plan.agree(Selector::All);
     plan
@@ -218,7 +213,7 @@ fn stalled_disk(builder: &mut PlanBuilder) -> Plan {
             2,
             "stalled",
         );
-        plan.sleep(span).sleep(SimDuration::millis(500));
+        plan.sleep(span).sleep_millis(500);
     }
     plan.agree(Selector::All);
     plan
@@ -240,9 +235,9 @@ fn failing_disks(builder: &mut PlanBuilder) -> Plan {
             },
         };
         plan.bind("sick", Selector::All.any(1)).act(Action::Disk { who: sick.clone(), conditions });
-        plan.sleep(SimDuration::millis(builder.rng.in_range(200..=1_500)));
+        plan.sleep_millis(builder.rng.in_range(200..=1_500));
         plan.act(Action::Disk { who: sick.clone(), conditions: DiskConditions::default() });
-        plan.restart(sick.clone()).sleep(SimDuration::millis(300));
+        plan.restart(sick.clone()).sleep_millis(300);
     }
     plan.agree(Selector::All);
     plan
@@ -253,8 +248,7 @@ fn damaged_log(builder: &mut PlanBuilder) -> Plan {
     let victim = Selector::bound("victim");
     // Several synced batches, so that the bit flip hits data that is known to be durable.
     plan.agree_many(8, 60, Selector::All).bind("victim", Selector::All.any(1));
-    plan.act(Action::Crash { who: victim.clone(), power: true })
-        .agree_among(2, victim.clone().not());
+    plan.power_off(victim.clone()).agree_among(2, victim.clone().not());
     let offset = builder.rng.in_range(0..=250);
     plan.act(Action::Corrupt { who: victim.clone(), file: "log-".into(), offset, safely: false })
         .restart(victim.clone());
@@ -285,9 +279,8 @@ fn slow_service(builder: &mut PlanBuilder) -> Plan {
     plan.agree(Selector::All);
     for _ in 0..6 {
         plan.bind("away", Selector::Followers.any(1)).disconnect(away.clone());
-        plan.propose(Selector::Leader, 12, "many")
-            .sleep(SimDuration::millis(builder.rng.in_range(50..=400)));
-        plan.connect(away.clone()).sleep(SimDuration::millis(builder.rng.in_range(20..=500)));
+        plan.propose(Selector::Leader, 12, "many").sleep_millis(builder.rng.in_range(50..=400));
+        plan.connect(away.clone()).sleep_millis(builder.rng.in_range(20..=500));
     }
     plan.then(commit(1, Selector::All, Selector::All, SimDuration::secs(30)));
     plan.final_phase.within = SimDuration::secs(40);
@@ -318,7 +311,7 @@ fn boot_changed_disk(builder: &mut PlanBuilder, change_disk: fn(Selector) -> Act
     // past that end, so the others need nothing from its disk.
     plan.agree_among(10, victim.clone().not()).act(change_disk(victim.clone()));
     plan.restart(victim.clone())
-        .sleep(SimDuration::millis(100))
+        .sleep_millis(100)
         .expect_soon(Condition::Down(victim.clone()), 1_000);
     plan.agree_among(3, victim.not());
     plan
@@ -346,7 +339,7 @@ fn second_process(builder: &mut PlanBuilder) -> Plan {
             near: near.clone(),
             lasts,
         });
-        plan.sleep(SimDuration::millis(builder.rng.in_range(0..=1_500))).restart(near.clone());
+        plan.sleep_millis(builder.rng.in_range(0..=1_500)).restart(near.clone());
         plan.agree(Selector::All);
     }
     plan

@@ -243,7 +243,7 @@ fn old_files(builder: &mut PlanBuilder) -> Plan {
     plan.knobs.snapshot_ballast = 1_000;
     plan.elect(1);
     for _ in 0..3 {
-        plan.power_off_at(3, Effect::Remove, "log-", CrashTiming::Before);
+        plan.power_off_at(3, Effect::Remove, "log-", 1, CrashTiming::Before);
         stream(&mut plan, 12, LARGE, 20);
     }
     // A log file is rewritten above 8 KiB, at the next snapshot. Add two entries and a snapshot.

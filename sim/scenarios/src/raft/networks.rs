@@ -224,7 +224,7 @@ fn paused_leader(builder: &mut PlanBuilder) -> Plan {
         plan.wait_leader(Selector::All)
             .bind("leader", Selector::Leader)
             .act(Action::Pause(leader.clone()));
-        plan.sleep(pause).act(Action::Resume(leader.clone())).sleep(SimDuration::millis(300));
+        plan.sleep(pause).act(Action::Resume(leader.clone())).sleep_millis(300);
     }
     plan.agree(Selector::All);
     plan
@@ -261,14 +261,12 @@ fn leader_transfer(builder: &mut PlanBuilder) -> Plan {
         if round % 3 == 1 {
             // Transfer to a lagging follower that is also disconnected.
             plan.bind("away", Selector::Followers.any(1)).disconnect(away.clone());
-            plan.propose(Selector::Leader, 20, "ahead").sleep(SimDuration::millis(100));
-            plan.act(Action::Transfer { to: away.clone() })
-                .sleep(SimDuration::millis(100))
-                .connect(away.clone());
+            plan.propose(Selector::Leader, 20, "ahead").sleep_millis(100);
+            plan.act(Action::Transfer { to: away.clone() }).sleep_millis(100).connect(away.clone());
         } else {
             plan.act(Action::Transfer { to: Selector::Followers.any(1) });
         }
-        plan.sleep(SimDuration::millis(builder.rng.in_range(0..=800)));
+        plan.sleep_millis(builder.rng.in_range(0..=800));
     }
     plan.agree(Selector::All);
     plan
@@ -329,11 +327,11 @@ fn bouncing_leadership(builder: &mut PlanBuilder) -> Plan {
         plan.wait_for(Condition::LeaderAmong(one.clone().not()), 8_000);
         plan.bind("two", Selector::Leader)
             .propose(two.clone(), 2, "own")
-            .sleep(SimDuration::millis(builder.rng.in_range(5..=400)));
+            .sleep_millis(builder.rng.in_range(5..=400));
         plan.connect(one.clone())
             .disconnect(two.clone())
-            .sleep(SimDuration::millis(builder.rng.in_range(200..=1_500)));
-        plan.connect(two.clone()).sleep(SimDuration::millis(builder.rng.in_range(100..=1_000)));
+            .sleep_millis(builder.rng.in_range(200..=1_500));
+        plan.connect(two.clone()).sleep_millis(builder.rng.in_range(100..=1_000));
     }
     plan.recover_majority_first();
     plan
@@ -363,11 +361,9 @@ fn stale_reads(builder: &mut PlanBuilder) -> Plan {
         plan.act(cut);
         for _ in 0..10 {
             plan.act(Action::Read { from: Selector::All })
-                .sleep(SimDuration::millis(builder.rng.in_range(10..=150)));
+                .sleep_millis(builder.rng.in_range(10..=150));
         }
-        plan.connect(old.clone())
-            .act(Action::Heal)
-            .sleep(SimDuration::millis(builder.rng.in_range(50..=500)));
+        plan.connect(old.clone()).act(Action::Heal).sleep_millis(builder.rng.in_range(50..=500));
         plan.act(Action::Read { from: Selector::All });
     }
     plan
@@ -384,11 +380,10 @@ fn reelect_after_restart(builder: &mut PlanBuilder, plan: &mut Plan) {
             .delay("slow", DurationRange::millis(200, 1_500)),
     );
     for _ in 0..3 {
-        plan.act(Action::Read { from: again.clone() })
-            .sleep(SimDuration::millis(builder.rng.in_range(1..=30)));
+        plan.act(Action::Read { from: again.clone() }).sleep_millis(builder.rng.in_range(1..=30));
     }
     plan.act(Action::RemoveRule("slow".into())).crash(again.clone()).restart(again.clone());
-    plan.sleep(SimDuration::millis(builder.rng.in_range(5..=50)))
+    plan.sleep_millis(builder.rng.in_range(5..=50))
         .act(Action::ClockJump { who: again, by: SimDuration::secs(3) });
-    plan.sleep(SimDuration::millis(builder.rng.in_range(50..=500)));
+    plan.sleep_millis(builder.rng.in_range(50..=500));
 }

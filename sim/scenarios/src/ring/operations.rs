@@ -7,14 +7,13 @@ use super::losses::sample_storage;
 use super::operator_stories::STORIES;
 use super::story::ring_plan;
 use crate::feature::{Aspect, Feature, Lab};
-use crate::stage::Stage;
+use crate::stage::{Stage, add_lasting_keys};
 use crate::swarm::conditions::{DISKS, NETWORK, add_conditions, add_random_faults};
 use labrpc::sim::SimDuration;
 use labrpc::{NodeId, settings};
 use sim_model::kit::builder::{PlanBuilder, size_between};
-use sim_model::kit::dsl::idle_client;
 use sim_model::kit::faults;
-use sim_model::plan::{Action, Client, KvOp, Op, Plan, Selector};
+use sim_model::plan::{Action, Plan, Selector};
 use sim_model::system::ring::{RANGES, RingKnobs, RingQuorums};
 use sim_model::{MoveFailure, RingProcedure};
 
@@ -29,16 +28,12 @@ pub(crate) const FOCUS: Feature = Feature {
     ..Feature::FOCUS
 };
 
-/// The keys that a client writes once at the start, and how many of them another deletes later.
-const EARLY_KEYS: u64 = 24;
-const DELETED_KEYS: u64 = 8;
-
 fn draw(builder: &mut PlanBuilder) -> Plan {
     let (about, tell) = STORIES[builder.seed as usize % STORIES.len()];
     let mut plan = sample_ring(builder);
     plan.sampled.push(format!("operators: {about}"));
     sample_clients(builder, &mut plan, DURATION);
-    add_lasting_keys(&mut plan);
+    add_lasting_keys(&mut plan, 24, SimDuration::secs(5), 100);
     sample_storage(builder, &mut plan);
     plan.set(settings::EXPECT_REST.name, 1);
     if builder.rng.chance(700_000) {
@@ -72,23 +67,6 @@ fn sample_ring(builder: &mut PlanBuilder) -> Plan {
     let mut plan = ring_plan(builder, members + 1, knobs);
     plan.sampled.push(line);
     plan
-}
-
-/// No later write hides that one of these keys is lost, or has returned.
-fn add_lasting_keys(plan: &mut Plan) {
-    let op = |millis, op| Op::Kv { after: SimDuration::millis(millis), op };
-    let key = |nth| format!("once{nth}");
-    let put = |nth| {
-        let pause = if nth < EARLY_KEYS { 40 } else { 300 };
-        op(pause, KvOp::Put { key: key(nth), value: "v".into() })
-    };
-    let delete =
-        |nth| [op(100, KvOp::Get { key: key(nth) }), op(0, KvOp::Delete { key: key(nth) })];
-    let puts =
-        Client { ops: (0..EARLY_KEYS + 36).map(put).collect(), ..idle_client(Selector::All) };
-    let ops = (0..DELETED_KEYS).flat_map(delete).collect();
-    plan.clients
-        .extend([puts, Client { talks_to: Selector::All, from: SimDuration::secs(5), ops }]);
 }
 
 /// What the stories about a ring choose from.
@@ -146,7 +124,7 @@ impl Stage<'_> {
             plan.sampled.push("faults: quick restarts".into());
         }
         plan.bind("running", Selector::Up);
-        plan.act(Action::Crash { who: Selector::Up, power: true });
+        plan.power_off(Selector::Up);
         plan.restart(Selector::bound("running"));
     }
 }

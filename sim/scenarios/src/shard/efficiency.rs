@@ -3,7 +3,7 @@
 //! The leader of a group asks the controller for the next configuration every 100 ms. These
 //! requests count as those of a client.
 
-use super::two_groups::{AssignSteps, G2, G3, READER, WRITER, get_in, put_in, two_groups};
+use super::two_groups::{G2, G3, READER, WRITER, get_in, put_in, two_groups};
 use super::{AdministratorSteps, join, leave};
 use crate::messages::every;
 use labrpc::sim::{DurationRange, SimDuration};

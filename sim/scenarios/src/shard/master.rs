@@ -77,9 +77,7 @@ fn basic(builder: &mut PlanBuilder) -> Plan {
     ]);
     plan.administer((0..9).map(query));
     plan.await_completed(1, 30);
-    plan.act(Action::Crash { who: Selector::Leader, power: true })
-        .sleep(ELECTION_TIMEOUT)
-        .administer((0..9).map(query));
+    plan.power_off(Selector::Leader).sleep(ELECTION_TIMEOUT).administer((0..9).map(query));
     plan.await_completed(1, 39);
     plan.restart(Selector::All);
     plan

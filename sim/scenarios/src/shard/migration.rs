@@ -2,7 +2,6 @@
 //! arrive after the shard has moved on or returned.
 
 use super::store::{FIRST_GROUP, G2, G3, KEYS, Storm, sharded_cluster};
-use super::two_groups::AssignSteps;
 use super::{AdministratorSteps, QUERY_LATEST, join, move_shard, two_groups};
 use crate::messages::sent;
 use labrpc::sim::{CrashTiming, DurationRange, Effect, SimDuration};
@@ -98,7 +97,7 @@ fn there_and_back(builder: &mut PlanBuilder) -> Plan {
         for nth in 0..3 {
             let to = if nth % 2 == 0 { other } else { one };
             plan.administer((0..shards).map(|shard| move_shard(shard, to)));
-            plan.sleep(SimDuration::millis(builder.rng.in_range(100..=1_200)));
+            plan.sleep_millis(builder.rng.in_range(100..=1_200));
             if nth == back {
                 plan.release(&name);
             }
@@ -124,7 +123,7 @@ fn crashes(
         let (nth, power) = (builder.rng.in_range(1..=most) as u32, builder.rng.chance(500_000));
         plan.act(Action::CrashAt { who, effect, on: on.into(), nth, edge, power, back_after });
         plan.administer((0..5).map(|shard| move_shard(shard, to)).chain([QUERY_LATEST]));
-        plan.sleep(SimDuration::millis(builder.rng.in_range(100..=1_500)));
+        plan.sleep_millis(builder.rng.in_range(100..=1_500));
     }
     plan.await_clients();
     plan
@@ -162,14 +161,14 @@ fn to_its_owner(builder: &mut PlanBuilder) -> Plan {
         |plan: &mut Plan| _ = plan.administer((0..10).map(|shard| move_shard(shard, owner(shard))));
     for _ in 0..3 {
         all(&mut plan);
-        plan.sleep(SimDuration::millis(builder.rng.in_range(20..=600)));
+        plan.sleep_millis(builder.rng.in_range(20..=600));
     }
     plan.administer([QUERY_LATEST]);
     // The second request finds the shard at its new owner, or on its way there.
     for shard in 0..5 {
         let to = FIRST_GROUP + (shard + 1) % 2;
         plan.administer([move_shard(shard, to), move_shard(shard, to)])
-            .sleep(SimDuration::millis(builder.rng.in_range(0..=200)));
+            .sleep_millis(builder.rng.in_range(0..=200));
     }
     plan.await_clients();
     let client = plan.clients.len() as u32 + 1;

@@ -18,6 +18,7 @@ pub use scale::{MOVES_AT, one_move, throughput};
 
 pub(crate) use master::clients as controller_clients;
 
+use sim_model::kit::bounds::BoundSteps;
 use sim_model::plan::{KvOp, Plan};
 
 fn join(groups: &[u32]) -> KvOp {
@@ -39,9 +40,14 @@ fn query(num: u64) -> KvOp {
 
 const QUERY_LATEST: KvOp = KvOp::Config { num: None };
 
-trait AdministratorSteps {
+pub(crate) trait AdministratorSteps {
     /// Client 1 runs these operations, one after another.
     fn administer(&mut self, ops: impl IntoIterator<Item = KvOp>) -> &mut Plan;
+
+    /// Assigns a shard to a group, and waits for the reply of the controller.
+    fn assign(&mut self, shard: u32, group: u32) -> &mut Plan {
+        self.administer([move_shard(shard, group)]).await_done(1)
+    }
 }
 
 impl AdministratorSteps for Plan {

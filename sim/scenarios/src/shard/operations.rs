@@ -3,18 +3,18 @@
 
 use super::transactions::add_transactions_across_shards;
 use crate::feature::{Aspect, Feature, Lab};
+use crate::kv::add_client;
 use crate::kv::load::{Load, Mix};
 use crate::messages::sent;
 use crate::raft::membership::enable_requirements;
-use crate::stage::{OperatorStory, Stage, command};
+use crate::stage::{OperatorStory, Stage, add_lasting_keys, command};
 use crate::swarm::conditions::{DISKS, NETWORK, STOPPING, add_conditions, add_random_faults};
 use labrpc::sim::{DurationRange, SimDuration};
 use labrpc::{NodeId, Rng, settings};
 use sim_model::kit::builder::{PlanBuilder, size_between};
-use sim_model::kit::dsl::{ScriptSteps, idle_client, s};
+use sim_model::kit::dsl::{ScriptSteps, s};
 use sim_model::plan::{
-    Action, Client, Engines, Knobs, KvOp, MessageClass, Op, Plan, ReadMode, Selector, Trigger,
-    TriggerEvent,
+    Action, Engines, Knobs, KvOp, MessageClass, Op, Plan, ReadMode, Selector, Trigger, TriggerEvent,
 };
 use sim_model::{ClusterProcedure, OperatorCommand};
 
@@ -34,9 +34,6 @@ const DURATION: SimDuration = SimDuration::secs(14);
 const SERVERS: u32 = 4;
 /// The groups join first, and the faults begin after this many milliseconds.
 const CALM: u64 = 2_500;
-/// The keys that a client writes once, and how many of them another one deletes.
-const LASTING_KEYS: u64 = 50;
-const DELETED_KEYS: u64 = 10;
 
 const STORIES: [OperatorStory; 6] = [
     ("members change", members),
@@ -115,12 +112,7 @@ fn add_clients(builder: &mut PlanBuilder, plan: &mut Plan) {
     let (pause, wave) = *builder.rng.pick(&[(500, 1), (2_500, 5)]);
     let load = Load { keys: 8, mix, pause: SimDuration::millis(pause), wave, ..Load::of(2, 50) };
     plan.clients = load.clients(builder, 1);
-    let op = |millis, op| Op::Kv { after: SimDuration::millis(millis), op };
-    let key = |nth| format!("once{nth}");
-    let puts = (0..LASTING_KEYS).map(|nth| op(250, KvOp::Put { key: key(nth), value: "v".into() }));
-    let deletes = (0..DELETED_KEYS).map(|nth| op(900, KvOp::Delete { key: key(nth) }));
-    let client = |ops| Client { ops, ..idle_client(Selector::All) };
-    plan.clients.extend([client(puts.collect()), client(deletes.collect())]);
+    add_lasting_keys(plan, 0, SimDuration::ZERO, 900);
 }
 
 fn backups(stage: &mut Stage<'_>) {
@@ -216,8 +208,7 @@ fn watchers(stage: &mut Stage<'_>) {
         let op = KvOp::Put { key: format!("{name}{{burst}}{nth}"), value: "v".repeat(size) };
         Op::Kv { after: SimDuration::millis(if nth.is_multiple_of(15) { 1_500 } else { 0 }), op }
     };
-    let ops = (0..90).map(put).collect();
-    stage.plan.clients.push(Client { ops, ..idle_client(Selector::All) });
+    add_client(stage.plan, SimDuration::ZERO, (0..90).map(put).collect());
 }
 
 fn members(stage: &mut Stage<'_>) {
@@ -322,8 +313,7 @@ fn disaster(stage: &mut Stage<'_>, rng: &mut Rng) -> u64 {
         after: SimDuration::millis(if nth == 0 { start } else { 250 }),
         op: KvOp::Put { key: format!("late{nth}"), value: "v".into() },
     };
-    let ops = (0..20).map(put).collect();
-    stage.plan.clients.push(Client { ops, ..idle_client(Selector::All) });
+    add_client(stage.plan, SimDuration::ZERO, (0..20).map(put).collect());
     let shard = rng.below(stage.plan.knobs.shards.into()) as u32;
     let changes = [
         ClusterProcedure::Move { shard, group: other, force: false },

@@ -188,9 +188,7 @@ fn join_leave(builder: &mut PlanBuilder) -> Plan {
 fn snapshot(builder: &mut PlanBuilder) -> Plan {
     let mut plan = join_leave(builder);
     plan.knobs.snapshot_bytes = Some(500);
-    plan.act(Action::Crash { who: Selector::All, power: true })
-        .sleep(SimDuration::millis(500))
-        .restart(Selector::All);
+    plan.power_off(Selector::All).sleep_millis(500).restart(Selector::All);
     plan.administer([join(&[G2]), QUERY_LATEST]).sleep(ELECTION_TIMEOUT);
     plan
 }
@@ -287,7 +285,7 @@ impl Storm {
                     Selector::Group(builder.rng.in_range(1..=u64::from(last)) as u32)
                 };
                 plan.act(Action::Crash { who: who.clone(), power: builder.rng.chance(500_000) });
-                plan.sleep(SimDuration::millis(builder.rng.below(400))).restart(who);
+                plan.sleep_millis(builder.rng.below(400)).restart(who);
             }
         }
         plan.administer([join(&[G2]), QUERY_LATEST]);
@@ -365,7 +363,7 @@ fn swaps(builder: &mut PlanBuilder) -> Plan {
         plan.administer(
             (0..5).flat_map(|shard| [move_shard(shard, one), move_shard(shard + 5, other)]),
         );
-        plan.sleep(SimDuration::millis(builder.rng.in_range(20..=600)));
+        plan.sleep_millis(builder.rng.in_range(20..=600));
     }
     plan.await_clients();
     plan
@@ -375,12 +373,10 @@ fn leave_all(builder: &mut PlanBuilder) -> Plan {
     let mut plan = sharded_cluster(builder, 3, 4, 50);
     plan.knobs.snapshot_bytes = *builder.rng.pick(&[None, Some(300)]);
     for _ in 0..2 {
-        plan.administer([join(&[G2, G3])])
-            .sleep(SimDuration::millis(builder.rng.in_range(100..=1_000)));
+        plan.administer([join(&[G2, G3])]).sleep_millis(builder.rng.in_range(100..=1_000));
         plan.administer([leave(&[G2, G3]), QUERY_LATEST])
-            .sleep(SimDuration::millis(builder.rng.in_range(50..=500)));
-        plan.administer([join(&[G4]), QUERY_LATEST])
-            .sleep(SimDuration::millis(builder.rng.in_range(50..=500)));
+            .sleep_millis(builder.rng.in_range(50..=500));
+        plan.administer([join(&[G4]), QUERY_LATEST]).sleep_millis(builder.rng.in_range(50..=500));
         plan.administer([leave(&[G4])]);
     }
     plan.administer([join(&[G3, G4])]);
@@ -396,7 +392,7 @@ fn partitions(builder: &mut PlanBuilder) -> Plan {
         plan.act(Action::Partition(vec![Selector::All.any(part)]));
         let change = Storm::new(3).change(builder);
         plan.administer([change, QUERY_LATEST])
-            .sleep(SimDuration::millis(builder.rng.in_range(300..=1_500)))
+            .sleep_millis(builder.rng.in_range(300..=1_500))
             .act(Action::Heal);
     }
     // The last group may have left. Without a group, no server accepts operations.

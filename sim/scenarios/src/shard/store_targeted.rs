@@ -8,6 +8,7 @@ use super::{AdministratorSteps, QUERY_LATEST, join, leave, move_shard};
 use crate::kv::load::{Load, Mix};
 use crate::messages::sent;
 use labrpc::sim::{DurationRange, SimDuration};
+use sim_model::kit::bounds::BoundSteps;
 use sim_model::kit::builder::{ELECTION_TIMEOUT, PlanBuilder};
 use sim_model::kit::dsl::idle_client;
 use sim_model::kit::{Requirement, Scenario};
@@ -152,7 +153,7 @@ fn exchange(builder: &mut PlanBuilder) -> Plan {
         plan.administer(
             (0..5).flat_map(|shard| [move_shard(shard, one), move_shard(shard + 5, other)]),
         )
-        .sleep(SimDuration::millis(50));
+        .sleep_millis(50);
     }
     plan.sleep(SimDuration::secs(3));
     plan
@@ -174,7 +175,7 @@ fn restart_while_waiting(builder: &mut PlanBuilder) -> Plan {
     plan.power_off(Selector::Group(G2));
     plan.administer([join(&[G3])]).sleep(SimDuration::secs(2));
     plan.power_off(Selector::Group(G3));
-    plan.sleep(SimDuration::millis(300))
+    plan.sleep_millis(300)
         .restart(Selector::Group(G3))
         .sleep(ELECTION_TIMEOUT)
         .restart(Selector::Group(G2))
@@ -200,11 +201,11 @@ fn write_after_configuration(builder: &mut PlanBuilder) -> Plan {
         Selector::Group(G2),
     )
     .administer([join(&[G3])]);
-    plan.sleep(SimDuration::millis(250));
+    plan.sleep_millis(250);
     for (client, key) in (first..).zip(0..KEYS) {
         plan.invoke(client, KvOp::Append { key: format!("k{key}"), value: "2;".into() });
     }
-    plan.sleep(SimDuration::millis(20)).release("acknowledgements").sleep(SimDuration::secs(2));
+    plan.sleep_millis(20).release("acknowledgements").sleep(SimDuration::secs(2));
     reads(&mut plan, KEYS as u32);
     plan
 }

@@ -44,14 +44,3 @@ pub(crate) fn put_in(shard: u32, value: &str) -> KvOp {
 pub(crate) fn get_in(shard: u32) -> KvOp {
     KvOp::Get { key: key_of(shard) }
 }
-
-pub(crate) trait AssignSteps {
-    /// Assigns a shard to a group, and waits for the reply of the controller.
-    fn assign(&mut self, shard: u32, group: u32) -> &mut Plan;
-}
-
-impl AssignSteps for Plan {
-    fn assign(&mut self, shard: u32, group: u32) -> &mut Plan {
-        self.administer([move_shard(shard, group)]).await_done(1)
-    }
-}

@@ -9,6 +9,7 @@ use crate::messages::sent;
 use crate::raft::membership::enable_requirements;
 use labrpc::Rng;
 use labrpc::sim::{DurationRange, SimDuration};
+use sim_model::kit::bounds::BoundSteps;
 use sim_model::kit::builder::{PlanBuilder, size_between};
 use sim_model::plan::{Action, Client, Condition, OnTimeout, Op, Plan, RuleAction, Selector, Step};
 
@@ -65,7 +66,7 @@ fn draw(builder: &mut PlanBuilder) -> Plan {
     }
     while !cures.is_empty() {
         if abilities.reads {
-            plan.act(Action::Read { from: old() }).sleep(SimDuration::millis(5));
+            plan.act(Action::Read { from: old() }).sleep_millis(5);
         }
         // Mostly, what is late arrives before the news of the election.
         let next = if rng.chance(500_000) { 0 } else { rng.below(cures.len() as u64) as usize };
@@ -85,7 +86,7 @@ fn add_learner(plan: &mut Plan) {
     plan.voters = Some(plan.servers - 1);
     enable_requirements(plan);
     plan.bind("straggler", Selector::s(plan.servers)).disconnect(straggler());
-    plan.act(Action::Reconfigure { voters: Selector::All }).sleep(SimDuration::millis(200));
+    plan.act(Action::Reconfigure { voters: Selector::All }).sleep_millis(200);
     plan.act(Action::Reconfigure { voters: Selector::None }).connect(straggler());
     plan.sampled.push("the straggler is a learner".into());
 }
@@ -123,7 +124,7 @@ fn fall_behind(rng: &mut Rng, plan: &mut Plan) -> Vec<Action> {
         }
         3 => ("messages are lost", vec![add_rule(plan, "lost", links, RuleAction::Drop)]),
         _ => {
-            plan.disconnect(straggler()).sleep(SimDuration::millis(rng.below(3_000)));
+            plan.disconnect(straggler()).sleep_millis(rng.below(3_000));
             let to_old = Action::Restore { from: old(), to: straggler() };
             ("the straggler is cut off", vec![to_old])
         }

@@ -89,7 +89,7 @@ fn vote_lost(builder: &mut PlanBuilder) -> Plan {
     let mut plan = controlled_cluster(builder, 3);
     plan.split(s(1), s(2)).hold("late", MessageClass::VoteRequest, s(2), s(3));
     // S3 has had no reason to send a message yet. Its first message is its vote.
-    plan.power_off_at(3, Effect::Send, "", CrashTiming::After);
+    plan.power_off_at(3, Effect::Send, "", 1, CrashTiming::After);
     plan.campaign(s(2)).campaign(s(1));
     plan.release("late");
     plan
@@ -103,7 +103,7 @@ fn candidacy_lost(builder: &mut PlanBuilder) -> Plan {
     plan.lose("not to the voter", MessageClass::VoteRequest, s(3), s(2));
     plan.act(Action::StallDisk { who: s(1), span: SimDuration::millis(300) });
     plan.campaign(s(1)).campaign(s(3));
-    plan.power_off(s(1)).boot(s(1)).sleep(SimDuration::millis(300));
+    plan.power_off(s(1)).boot(s(1)).sleep_millis(300);
     plan.act(Action::Restore { from: s(1), to: s(3) }).release("late");
     plan
 }

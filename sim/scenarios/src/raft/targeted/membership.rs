@@ -105,18 +105,6 @@ pub const SCENARIOS: &[Scenario] = &[
     .requires(REQUIREMENTS),
 ];
 
-trait RebootSteps {
-    /// Restarts servers, so that they do not remember a live leader when a candidate asks for their
-    /// vote.
-    fn reboot(&mut self, who: Selector) -> &mut Plan;
-}
-
-impl RebootSteps for Plan {
-    fn reboot(&mut self, who: Selector) -> &mut Plan {
-        self.crash(who.clone()).boot(who)
-    }
-}
-
 /// Long enough for several attempts by the administrator.
 const ADMIN_RETRIES: SimDuration = SimDuration::millis(400);
 

@@ -2,6 +2,7 @@
 
 use crate::messages::sent;
 use labrpc::sim::{CrashTiming, Effect, SimDuration};
+use sim_model::kit::bounds::BoundSteps;
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::kit::dsl::{SETTLE, ScriptSteps, controlled_cluster, s, servers};
 use sim_model::kit::{Requirement, Scenario};
@@ -101,7 +102,7 @@ fn from_memory(builder: &mut PlanBuilder) -> Plan {
     plan.act(Action::StallDisk { who: s(2), span: SimDuration::millis(300) })
         .propose(s(1), 1, "risky")
         .sleep(SETTLE);
-    plan.power_off(s(2)).crash(s(1)).boot(s(2)).sleep(SimDuration::millis(300));
+    plan.power_off(s(2)).crash(s(1)).boot(s(2)).sleep_millis(300);
     plan.connect(s(3)).campaign(s(3)).campaign(s(3));
     plan
 }
@@ -112,7 +113,7 @@ fn stalled_leader(builder: &mut PlanBuilder) -> Plan {
     plan.act(Action::StallDisk { who: s(1), span: SimDuration::millis(300) })
         .propose(s(1), 1, "risky")
         .sleep(SETTLE);
-    plan.power_off(s(1)).crash(s(2)).boot(s(1)).sleep(SimDuration::millis(300));
+    plan.power_off(s(1)).crash(s(2)).boot(s(1)).sleep_millis(300);
     plan.connect(s(3)).campaign(s(3)).campaign(s(3));
     plan
 }
@@ -120,7 +121,7 @@ fn stalled_leader(builder: &mut PlanBuilder) -> Plan {
 fn between_files(builder: &mut PlanBuilder) -> Plan {
     let mut plan = controlled_cluster(builder, 3);
     plan.knobs.snapshot_every = Some(5);
-    plan.elect(1).power_off_at(2, Effect::Write, "snap", CrashTiming::Before);
+    plan.elect(1).power_off_at(2, Effect::Write, "snap", 1, CrashTiming::Before);
     plan.agree_many(8, 16, servers([1, 3])).sleep(SETTLE).agree(Selector::All);
     plan
 }
@@ -157,7 +158,7 @@ fn half_an_install(builder: &mut PlanBuilder) -> Plan {
         // An AppendEntries request would store the term before the snapshot, in a separate write.
         plan.lose("no appends", MessageClass::Append, s(new), s(3));
         if torn {
-            plan.power_off_at(3, Effect::Sync, "log", CrashTiming::Before);
+            plan.power_off_at(3, Effect::Sync, "log", 1, CrashTiming::Before);
         }
         plan.connect(s(3))
             .sleep(SimDuration::secs(1))
@@ -194,7 +195,7 @@ fn catching_up(builder: &mut PlanBuilder) -> Plan {
     for torn in [false, true] {
         plan.disconnect(s(3)).agree_many(4, 600, servers([1, 2]));
         if torn {
-            plan.power_off_at(3, Effect::Sync, "log", CrashTiming::Before);
+            plan.power_off_at(3, Effect::Sync, "log", 1, CrashTiming::Before);
         }
         plan.connect(s(3)).sleep(SimDuration::secs(1)).agree(Selector::All);
     }
@@ -239,7 +240,7 @@ fn lost_entries(builder: &mut PlanBuilder) -> Plan {
 /// S2 learns from S1 that it has lost entries, but cannot reply before S1 crashes.
 fn without_repair(builder: &mut PlanBuilder) -> Plan {
     let mut plan = lost_entries(builder);
-    plan.act(Action::Cut { from: s(2), to: s(1) }).boot(s(2)).sleep(SimDuration::millis(500));
+    plan.act(Action::Cut { from: s(2), to: s(1) }).boot(s(2)).sleep_millis(500);
     plan.crash(s(1)).connect(s(3));
     plan
 }
@@ -262,7 +263,7 @@ fn partial_repair(builder: &mut PlanBuilder) -> Plan {
     // S1 learns of the loss from the first reply. It receives no other reply, so it sends only one
     // entry again.
     plan.act(sent(s(2), s(1)).of([MessageClass::AppendReply]).skip(1).lose("only one reply"));
-    plan.boot(s(2)).sleep(SimDuration::millis(500)).crash(s(1)).connect(s(3));
+    plan.boot(s(2)).sleep_millis(500).crash(s(1)).connect(s(3));
     plan.campaign(s(2)).campaign(s(2));
     plan
 }

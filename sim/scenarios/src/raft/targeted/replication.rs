@@ -1,6 +1,7 @@
 //! Targeted scenarios for bugs in log replication.
 
 use labrpc::sim::{DurationRange, SimDuration};
+use sim_model::kit::bounds::BoundSteps;
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::kit::dsl::{SETTLE, ScriptSteps, controlled_cluster, s, servers};
 use sim_model::kit::{Requirement, Scenario};
@@ -106,7 +107,7 @@ fn figure_8(builder: &mut PlanBuilder) -> Plan {
         .campaign(s(1))
         .wait_leader(s(1))
         .await_stored("old", servers([1, 2, 3]))
-        .sleep(SimDuration::millis(500));
+        .sleep_millis(500);
     // (d) S1 crashes. S5's last entry has the later term, so S5 wins and overwrites the old entry.
     plan.crash(s(1)).remove_rule("to nobody").boot(s(5));
     plan.campaign(s(5)).campaign(s(5)).campaign(s(5));
@@ -121,7 +122,7 @@ fn late_append(builder: &mut PlanBuilder) -> Plan {
     plan.duplicate_next(MessageClass::Append, s(1), s(2), SimDuration::millis(500))
         .propose(s(1), 2, "first")
         .expect_committed("first", s(1));
-    plan.propose(s(1), 2, "then").expect_committed("then", s(1)).sleep(SimDuration::millis(600));
+    plan.propose(s(1), 2, "then").expect_committed("then", s(1)).sleep_millis(600);
     // S2 must still have the committed entries, which S3 missed.
     plan.crash(s(1)).connect(s(3)).campaign(s(3)).campaign(s(3));
     plan
@@ -156,7 +157,7 @@ fn stale_suffix(builder: &mut PlanBuilder) -> Plan {
     plan.disconnect(s(1)).propose(s(1), 2, "own").await_stored("own", s(1));
     plan.elect(2).agree_among(3, servers([2, 3]));
     // All entries sent to S1 in the meantime are lost, so a heartbeat reaches S1 first.
-    plan.sleep(SimDuration::millis(500)).connect(s(1)).sleep(SimDuration::secs(1));
+    plan.sleep_millis(500).connect(s(1)).sleep(SimDuration::secs(1));
     plan
 }
 
@@ -168,7 +169,7 @@ fn unchecked_heartbeat(builder: &mut PlanBuilder) -> Plan {
     // The next leader sets nextIndex after all these entries, and begins with a heartbeat.
     plan.elect(3)
         .agree_among(1, servers([2, 3]))
-        .sleep(SimDuration::millis(500))
+        .sleep_millis(500)
         .connect(s(1))
         .sleep(SimDuration::secs(1));
     plan
@@ -202,7 +203,7 @@ fn overwritten_follower(builder: &mut PlanBuilder, hold: bool) -> Plan {
     plan.lose("learns only", MessageClass::Append, s(1), servers([2, 4]))
         .restore(s(1), Selector::All);
     // S1 still believes that it leads. It must learn the later term before it can lead again.
-    plan.sleep(SimDuration::millis(500)).remove_rule("learns only");
+    plan.sleep_millis(500).remove_rule("learns only");
     plan
 }
 

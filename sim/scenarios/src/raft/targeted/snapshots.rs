@@ -111,7 +111,7 @@ fn behind_a_queue(builder: &mut PlanBuilder) -> Plan {
         20,
         "queued",
     );
-    plan.await_stored("queued", s(3)).sleep(SimDuration::millis(300)).disconnect(s(3));
+    plan.await_stored("queued", s(3)).sleep_millis(300).disconnect(s(3));
     plan.propose(s(1), 20, "more").expect_committed("more", s(1)).sleep(SETTLE);
     plan.connect(s(3)).sleep(SimDuration::secs(4));
     plan
@@ -145,9 +145,7 @@ fn idle_leader(builder: &mut PlanBuilder) -> Plan {
     let mut plan = controlled_cluster(builder, 3);
     plan.knobs.snapshot_every = Some(1);
     plan.elect(1).agree(Selector::All).disconnect(s(3));
-    plan.propose(s(1), 5, "missed")
-        .expect_committed("missed", s(1))
-        .sleep(SimDuration::millis(500));
+    plan.propose(s(1), 5, "missed").expect_committed("missed", s(1)).sleep_millis(500);
     plan.connect(s(3)).expect_committed("missed", s(3));
     plan
 }
