@@ -111,6 +111,17 @@ fn each_lab_has_one_swarm_in_which_all_compatible_features_meet_early() {
     }
 }
 
+/// The shrinker tries such plans.
+#[test]
+fn the_strict_ending_passes_if_a_sharded_store_has_only_its_controller() {
+    let suite = shardlab::suites::shardkv();
+    let mut plan = Plan::new("only-a-controller", 0, 3);
+    plan.suite = suite.name.into();
+    plan.clients.push(sim::scenario::dsl::idle_client(sim::plan::Selector::All));
+    plan.set(labrpc::settings::STRICT_CHECKS.name, 1);
+    assert_eq!(execute_plan(&suite.system, &plan, Record::Nothing).violation(), None);
+}
+
 /// The first failure of the swarm with this bug. The same plan must pass without the bug.
 #[cfg(feature = "zoo")]
 fn first_detection(suite: &Suite, bug: &str, seeds: usize) -> Option<String> {

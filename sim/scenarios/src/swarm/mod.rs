@@ -77,7 +77,7 @@ const ABOUT: &str =
 
 /// The swarm for implementations of Raft, and its selections.
 pub const RAFT_SWARMS: &[Scenario] = &[
-    Scenario::swarm("swarm", ABOUT, |it| draw(Lab::Raft, All, it)).paced(4),
+    Scenario::swarm("swarm", ABOUT, |it| draw(Lab::Raft, All, it)).paced(8),
     Scenario::selection(
         "transition-swarm",
         "Faults interrupt changes of the voters and transfers of snapshots; the cluster must recover.",
@@ -110,7 +110,7 @@ pub const KV_SWARMS: &[Scenario] =
 pub(crate) const MASTER_SWARMS: &[Scenario] =
     &[Scenario::swarm("master-swarm", ABOUT, |it| draw(Lab::Controller, All, it))];
 pub(crate) const SHARD_SWARMS: &[Scenario] =
-    &[Scenario::swarm("shard-swarm", ABOUT, |it| draw(Lab::Shards, All, it)).paced(3)];
+    &[Scenario::swarm("shard-swarm", ABOUT, |it| draw(Lab::Shards, All, it)).paced(2)];
 pub(crate) const RING_SWARMS: &[Scenario] =
     &[Scenario::swarm("ring-swarm", ABOUT, |it| draw(Lab::Ring, All, it)).paced(4)];
 
