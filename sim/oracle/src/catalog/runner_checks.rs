@@ -265,7 +265,7 @@ pub const RUNNER_CHECKS: &[CheckInfo] = &[
     ),
     CheckInfo::external(
         "lease",
-        "In a swarm, a lease ends before the promises of a majority do, even if clocks drift. A \
+        "In `kv-swarm`, a lease ends before the promises of a majority do, even if clocks drift. A \
          transfer ends it, and a server that has restarted does not vote for an election timeout",
         "thesis 6.4.1",
         "Count a lease from the time at which the heartbeat was sent, and shorten it by the drift \

@@ -57,8 +57,8 @@ fn draw(builder: &mut PlanBuilder) -> Plan {
     (plan.groups, plan.voters) = (*rng.pick(&[3, 3, 4]), Some(SERVERS - 1));
     plan.knobs.shards = *rng.pick(&[4, 4, 4, 6, 10, 20]);
     plan.knobs.shard_chunk = *rng.pick(&[50, 200, 2_000]);
-    // A quarter of the messages would only confirm reads.
-    plan.knobs.reads = *rng.pick(&[ReadMode::Index, ReadMode::Lease, ReadMode::Lease]);
+    // Leases save a quarter of the messages, but rule out jumps of clocks.
+    plan.knobs.reads = *rng.pick(&[ReadMode::Index, ReadMode::Lease]);
     plan.knobs.snapshot_every = None;
     plan.knobs.snapshot_bytes = *rng.pick(&[None, Some(1_000), Some(4_000)]);
     plan.knobs.chunk = *rng.pick(&[128, 512, 4 << 10]);

@@ -21,7 +21,7 @@ pub(super) struct Confirmations {
     replies: BTreeMap<u64, Time>,
     /// The same time for the replies that the leader has received.
     confirmed: BTreeMap<(NodeId, NodeId), Time>,
-    /// When each server last appended a membership.
+    /// When the membership of each server may last have changed.
     changed: BTreeMap<NodeId, Time>,
 }
 
@@ -70,6 +70,11 @@ impl Confirmations {
             let newest = self.confirmed.entry((packet.to, packet.from)).or_default();
             *newest = asked.max(*newest);
         }
+    }
+
+    /// The server has forgotten the questions that it has not answered.
+    pub(super) fn booting(&mut self, node: NodeId) {
+        self.asked.retain(|(leader, _), _| *leader != node);
     }
 
     pub(super) fn members_changed(&mut self, node: NodeId, now: Time) {

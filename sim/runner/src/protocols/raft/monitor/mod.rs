@@ -54,7 +54,7 @@ pub struct RaftMonitor {
     pub controller: ControllerHistory,
     marks: ServiceMarks,
     ages: Option<ReadAges>,
-    /// Only in a strict run of one group.
+    /// Only in a strict run, and not of a sharded store, whose Raft the other labs check for less.
     confirmations: Option<Confirmations>,
     /// Only if its service also reads under leases.
     leases: Option<Leases>,
@@ -175,6 +175,12 @@ impl RaftMonitor {
     fn emitted(&mut self, stamp: EventTime, node: NodeId, event: &Event) {
         if let Event::Appended { content: EntryPayload::Membership(members), .. } = event {
             self.membership_changed(node, members);
+        }
+        // A deposed leader may lose its latest membership before it sends its last answers.
+        if let Event::Appended { content: EntryPayload::Membership(_), .. }
+        | Event::Truncated { .. }
+        | Event::Installed { .. } = event
+        {
             self.confirmations.iter_mut().for_each(|it| it.members_changed(node, stamp.at));
         }
         if matches!(event, Event::Transfer { .. })
@@ -324,6 +330,7 @@ impl RaftMonitor {
     fn booting(&mut self, stamp: EventTime, node: NodeId, view: &View<'_>) {
         self.applied.booting(node);
         self.shards.booting(node);
+        self.confirmations.iter_mut().for_each(|it| it.booting(node));
         self.leases.iter_mut().for_each(|it| it.booting(stamp.at, node));
         let Expected { state, was_pending, is_damaged } =
             self.disks.booting(node, view, &mut self.ledger.disk_faults);
