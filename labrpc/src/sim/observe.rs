@@ -280,7 +280,8 @@ pub struct CrashPoint {
     /// Whether the power fails too.
     #[serde(default)]
     pub power: bool,
-    /// Restart the node after this time. If `None`, it stays down until another command starts it.
+    /// Restart the node after this time, unless it has started meanwhile. If `None`, it stays down
+    /// until another command starts it.
     #[serde(default)]
     pub back_after: Option<SimDuration>,
 }

@@ -123,6 +123,8 @@ pub(crate) enum Scheduled {
         at: u64,
     },
     DiskDone(BootId, u64),
+    /// Starts a node after the crash point that ended this boot, unless it has started since.
+    Restart(BootId),
     /// Commands are large and rare, and the queue copies every event several times.
     Command(Box<SimCommand>),
     TimeLimit,
@@ -298,7 +300,7 @@ impl World {
         }
         self.crash(boot_id.node, point.power);
         if let Some(pause) = point.back_after {
-            self.schedule_command(pause.nanos(), SimCommand::Boot { node: boot_id.node });
+            self.schedule(self.now.saturating_add(pause.nanos()), Scheduled::Restart(boot_id));
         }
         self.run_commands();
         true
@@ -459,6 +461,11 @@ impl World {
             Scheduled::Arrival(packet) => self.arrive(packet),
             Scheduled::Delivery(packet) => self.deliver(packet),
             Scheduled::DiskDone(boot_id, nth) => self.disk_done(boot_id, nth),
+            Scheduled::Restart(BootId { node, boot }) => {
+                if self.nodes[node.slot()].boot == boot {
+                    self.execute(SimCommand::Boot { node });
+                }
+            }
             Scheduled::Command(command) => self.execute(*command),
             Scheduled::TimeLimit => {
                 self.end(Ending::Budget(format!("more than {} of virtual time", self.limits.time)))

@@ -112,6 +112,40 @@ fn crashed_at(effect: Effect, edge: CrashTiming, power: bool, latency: bool) -> 
     log
 }
 
+#[test]
+fn a_crash_point_does_not_end_a_later_outage() {
+    for is_overtaken in [false, true] {
+        world(1, NetConditions::default(), async move |sim| {
+            start(&sim, S2, boot_fn(async |_| {}));
+            start(
+                &sim,
+                S1,
+                boot_fn(async |env: Env| {
+                    env.sleep(Duration::from_millis(500)).await;
+                    env.send(S2, PING, vec![0]);
+                }),
+            );
+            sim.execute(SimCommand::CrashAt(CrashPoint {
+                node: S1,
+                effect: Effect::Send,
+                on: String::new(),
+                nth: 1,
+                edge: CrashTiming::After,
+                power: false,
+                back_after: Some(SimDuration::secs(2)),
+            }));
+            sim.sleep(Duration::from_secs(1)).await;
+            if is_overtaken {
+                sim.execute(SimCommand::Boot { node: S1 });
+                sim.sleep(Duration::from_millis(100)).await;
+                sim.execute(SimCommand::Crash { node: S1, power: false });
+            }
+            sim.sleep(Duration::from_secs(3)).await;
+            assert_eq!(sim.view(|view| view.up()).contains(S1), !is_overtaken);
+        });
+    }
+}
+
 /// Whether S1 itself caused this event.
 fn is_effect_of_s1(line: &str) -> bool {
     let own = line.contains("Emitted { node: S1") || line.contains("Disk { node: S1");

@@ -94,7 +94,7 @@ pub enum Action {
         /// Whether the power fails. Unsynced writes may then be lost or torn.
         #[serde(default)]
         power: bool,
-        /// Restart the server after this delay.
+        /// Restart the server after this delay, unless it has started meanwhile.
         #[serde(default)]
         back_after: Option<SimDuration>,
     },

@@ -432,4 +432,9 @@ fn disaster(stage: &mut Stage<'_>) {
         stage.at(at + span, Action::RemoveRule(rule.into()));
     }
     stage.add_faults(120_000);
+    // No connection outlasts the old ring. Its messages would make new disks look like old copies.
+    stage.plan.net.tails.clear();
+    stage.plan.faults.retain(|it| {
+        !matches!(&it.action, Action::Rule { name, .. } | Action::RemoveRule(name) if name == "late")
+    });
 }
