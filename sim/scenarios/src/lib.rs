@@ -5,6 +5,7 @@
 #![warn(missing_docs)]
 
 pub mod comparison;
+mod conditions;
 mod digests;
 mod disks;
 mod feature;

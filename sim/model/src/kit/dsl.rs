@@ -62,7 +62,7 @@ pub trait ScriptSteps {
     /// Makes a server campaign, and waits until it leads.
     fn elect(&mut self, who: u32) -> &mut Plan;
 
-    /// Cuts the power of a server at its `nth` next `effect`, such as a write or a send. The parameter
+    /// Cuts the power of a server at its `nth` next `effect`, such as a write. The parameter
     /// `on` selects the effect: it is a prefix of the file name, the message kind or the event
     /// name. The server restarts 10 ms later.
     fn power_off_at(

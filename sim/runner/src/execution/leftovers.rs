@@ -8,7 +8,7 @@ use std::time::Duration;
 
 /// Longer than the time for which a server keeps an export, even by a clock at half speed.
 const QUIET: SimDuration = SimDuration::secs(70);
-/// Looking at all servers is expensive. An odd interval does not keep step with their periodic work.
+/// Looking at all servers is expensive. An odd interval avoids the rhythm of their periodic work.
 const INTERVAL: Duration = Duration::from_millis(97);
 /// The file in which a disk engine receives a snapshot.
 const INCOMING: &str = "state.incoming";

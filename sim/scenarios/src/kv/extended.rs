@@ -2,9 +2,8 @@
 
 use super::ServiceFaultSteps;
 use super::load::{Load, Mix};
-use crate::nemesis::NemesisSteps;
+use crate::nemesis::{NemesisSteps, draw_clock_rates};
 use crate::raft::chaos::chaos;
-use crate::swarm::conditions::draw_clock_rates;
 use labrpc::sim::SimDuration;
 use sim_model::kit::Scenario;
 use sim_model::kit::builder::{ELECTION_TIMEOUT, PlanBuilder, unreliable_network};

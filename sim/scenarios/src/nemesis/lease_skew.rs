@@ -4,10 +4,9 @@
 //! Targets leases that start when a reply arrives, or that depend on synchronized clocks (thesis
 //! 6.4.1).
 
-use super::{NOW, NemesisSteps, it, remove_rule, transfer_leadership};
+use super::{NOW, NemesisSteps, draw_clock_rates, it, remove_rule, transfer_leadership};
 use crate::feature::{Aspect, Feature, STORES};
 use crate::messages::sent;
-use crate::swarm::conditions::draw_clock_rates;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::plan::{Action, LEASE_RATES, ReadMode, Selector, TriggerEvent};
 use sim_model::system::MessageClass;

@@ -27,6 +27,7 @@ use crate::feature::Feature;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::plan::{Action, Fault, Plan, Selector, Trigger, TriggerEvent};
+use std::ops::RangeInclusive;
 
 pub(crate) const NEMESES: &[Feature] = &[
     fig8::NEMESIS,
@@ -101,6 +102,16 @@ pub(crate) fn frequent_snapshots(builder: &mut PlanBuilder, plan: &mut Plan) {
     } else {
         plan.knobs = plan.knobs.clone().sample_snapshots(&mut builder.rng);
     }
+}
+
+pub(crate) fn draw_clock_rates(
+    builder: &mut PlanBuilder,
+    plan: &mut Plan,
+    ppm: RangeInclusive<u32>,
+) {
+    let rates = u64::from(*ppm.start())..=u64::from(*ppm.end());
+    let with_rate = |node| (node, builder.rng.in_range(rates.clone()) as u32);
+    plan.clocks = plan.all_servers().into_iter().map(with_rate).collect();
 }
 
 pub(crate) trait NemesisSteps {

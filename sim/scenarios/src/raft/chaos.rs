@@ -1,7 +1,7 @@
 //! Chaos scenarios: sampled sizes, knobs, networks, disks, and faults, all at once.
 
-use crate::swarm::conditions::{CLOCK_RATES, DISKS, NETWORK, STOPPING};
-use crate::swarm::conditions::{add_conditions, add_random_faults};
+use crate::conditions::{CLOCK_RATES, DISKS, NETWORK, STOPPING};
+use crate::conditions::{add_conditions, add_random_faults};
 use labrpc::sim::SimDuration;
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::kit::dsl::ScriptSteps;

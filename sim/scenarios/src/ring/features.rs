@@ -6,7 +6,7 @@ use super::story::ring_plan;
 use crate::feature::{Aspect, Feature, Lab};
 use crate::messages::sent;
 use crate::nemesis::{NemesisSteps, later};
-use labrpc::sim::{DurationRange, SimDuration};
+use labrpc::sim::SimDuration;
 use labrpc::{Rng, settings};
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::kit::dsl::{ScriptSteps, idle_client};
@@ -214,13 +214,4 @@ fn available_on_both_sides(builder: &mut PlanBuilder, plan: &mut Plan, _: SimDur
     plan.knobs.ring.quorums = quorums;
     plan.sampled.push(format!("instead: no spares, {quorums}, and {side} servers are cut off"));
     plan.act(Action::Partition(vec![cut])).await_clients().expect_failures(0);
-}
-
-/// Some messages with objects take seconds, so that later writes and collections overtake them.
-pub(crate) fn late_objects(builder: &mut PlanBuilder) -> (Action, Option<Action>) {
-    use MessageClass::{AntiEntropy, Collection, Handoff, ReadRepair, Replicate};
-    let classes = [Replicate, Replicate, ReadRepair, Handoff, AntiEntropy, Collection];
-    let objects = sent(Selector::All, Selector::All.any(2)).of([*builder.rng.pick(&classes)]);
-    let action = objects.share(500_000).delay("late", DurationRange::millis(100, 4_000));
-    (action, Some(Action::RemoveRule("late".into())))
 }

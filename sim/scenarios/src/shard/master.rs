@@ -100,7 +100,7 @@ fn multi(builder: &mut PlanBuilder) -> Plan {
     plan
 }
 
-/// Returns clients with random operations on the controller, and this longest pause before each operation.
+/// Returns clients with random operations on the controller, each after at most this pause.
 pub(crate) fn clients(
     builder: &mut PlanBuilder,
     count: u32,

@@ -2,13 +2,13 @@
 //! interrupted and repeated. Each seed tells one story, which backups and watchers may accompany.
 
 use super::transactions::add_transactions_across_shards;
+use crate::conditions::{DISKS, NETWORK, STOPPING, add_conditions, add_random_faults};
 use crate::feature::{Aspect, Feature, Lab};
 use crate::kv::add_client;
 use crate::kv::load::{Load, Mix};
 use crate::messages::sent;
 use crate::raft::membership::enable_requirements;
 use crate::stage::{OperatorStory, Stage, add_lasting_keys, command};
-use crate::swarm::conditions::{DISKS, NETWORK, STOPPING, add_conditions, add_random_faults};
 use labrpc::sim::{DurationRange, SimDuration};
 use labrpc::{NodeId, Rng, settings};
 use sim_model::kit::builder::{PlanBuilder, size_between};

@@ -6,7 +6,6 @@
 
 mod choice;
 mod clusters;
-pub(crate) mod conditions;
 mod data_loss;
 mod minorities;
 mod replacements;
@@ -18,7 +17,7 @@ use crate::kv::{
     extended_load, large_state, node_knobs, pipeline_load, settings, transaction_load,
 };
 use crate::raft::membership::{self, enable_requirements};
-use crate::{disks, focus, nemesis, replicas, ring, shard, small_limits};
+use crate::{conditions, disks, focus, nemesis, replicas, ring, shard, small_limits};
 use choice::Selection::{self, All, With};
 use choice::{Choice, choose};
 use labrpc::settings::{EXPORT_LEASE_MILLIS, TRIGGERS_FROM_MILLIS};

@@ -1,13 +1,13 @@
 //! The features that aim at nothing in particular: bad networks and disks, and random faults.
 
 use crate::feature::Feature;
-use crate::nemesis::NemesisSteps;
+use crate::messages::sent;
+use crate::nemesis::{NemesisSteps, draw_clock_rates};
 use labrpc::settings;
 use labrpc::sim::{DiskConditions, DurationRange, NetConditions, SimDuration};
 use sim_model::kit::builder::PlanBuilder;
 use sim_model::kit::{FaultKind, FaultProfile, SystemShape, faults};
-use sim_model::plan::{Action, Plan, ReadMode, Selector};
-use std::ops::RangeInclusive;
+use sim_model::plan::{Action, MessageClass, Plan, ReadMode, Selector};
 
 pub(crate) const NETWORK: Feature = Feature {
     name: "network",
@@ -48,17 +48,7 @@ pub(crate) const CLOCK_RATES: Feature = Feature {
     ..Feature::NEMESIS
 };
 
-pub(crate) fn draw_clock_rates(
-    builder: &mut PlanBuilder,
-    plan: &mut Plan,
-    ppm: RangeInclusive<u32>,
-) {
-    let rates = u64::from(*ppm.start())..=u64::from(*ppm.end());
-    let with_rate = |node| (node, builder.rng.in_range(rates.clone()) as u32);
-    plan.clocks = plan.all_servers().into_iter().map(with_rate).collect();
-}
-
-pub(super) const RANDOM_FAULTS: Feature = Feature {
+pub(crate) const RANDOM_FAULTS: Feature = Feature {
     name: "random-faults",
     about: "some kinds of fault strike at random times",
     percent: 100,
@@ -98,12 +88,12 @@ pub(crate) fn add_random_faults(
     profile.survives_stale_cache = builder.supports(settings::FAILED_SYNC_KEEPS_CACHE.name);
     profile.add_some(plan, &mut builder.rng, length, ppm);
     if builder.ring_abilities.safe_collection && builder.rng.chance(ppm) {
-        faults::add_family(builder, plan, crate::ring::features::late_objects, length);
+        faults::add_family(builder, plan, late_objects, length);
         plan.sampled.push("faults: late objects".into());
     }
 }
 
-pub(super) const BUSY_SERVERS: Feature = Feature {
+pub(crate) const BUSY_SERVERS: Feature = Feature {
     name: "busy-servers",
     about: "one server or all of them handle their messages one by one, and slowly",
     percent: 15,
@@ -115,7 +105,7 @@ pub(super) const BUSY_SERVERS: Feature = Feature {
     ..Feature::NEMESIS
 };
 
-pub(super) const SLOW_SERVICES: Feature = Feature {
+pub(crate) const SLOW_SERVICES: Feature = Feature {
     name: "slow-services",
     about: "services apply entries slowly, so that snapshots overtake them",
     // A system with its own state machine controls the speed at which it applies entries.
@@ -149,4 +139,13 @@ fn slow_services(builder: &mut PlanBuilder, plan: &mut Plan, length: SimDuration
         plan.at(ms(fast), Action::SlowService { who: Selector::All, lag: plan.knobs.apply_lag });
         at = fast + rng.in_range(100..=2_000);
     }
+}
+
+/// Some messages with objects take seconds, so that later writes and collections overtake them.
+fn late_objects(builder: &mut PlanBuilder) -> (Action, Option<Action>) {
+    use MessageClass::{AntiEntropy, Collection, Handoff, ReadRepair, Replicate};
+    let classes = [Replicate, Replicate, ReadRepair, Handoff, AntiEntropy, Collection];
+    let objects = sent(Selector::All, Selector::All.any(2)).of([*builder.rng.pick(&classes)]);
+    let action = objects.share(500_000).delay("late", DurationRange::millis(100, 4_000));
+    (action, Some(Action::RemoveRule("late".into())))
 }
