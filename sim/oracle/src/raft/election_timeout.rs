@@ -71,7 +71,9 @@ impl Timer {
         let Some((at, candidate)) = self.vote else { return Ok(()) };
         let passed = known.min_elapsed(node, at);
         let is_asked = self.asked.is_some_and(|asked| asked + HANDLED_WITHIN >= at);
-        if is_asked || !known.is_steady_since(node, at) || passed + HANDLED_WITHIN >= shortest {
+        // After a pause, the server handles requests of any age together with the vote.
+        let before = Time::from_nanos(at.nanos().saturating_sub(HANDLED_WITHIN.as_nanos() as u64));
+        if is_asked || !known.is_steady_since(node, before) || passed + HANDLED_WITHIN >= shortest {
             return Ok(());
         }
         Err(format!(
@@ -238,6 +240,22 @@ mod tests {
             harness.now += Duration::from_millis(millis);
             let result = harness.emit(2, Event::Role { role: Role::PreCandidate, term: Term(1) });
             assert_eq!(result.is_ok(), is_fine, "{result:?}");
+        }
+    }
+
+    #[test]
+    fn a_request_to_campaign_may_have_waited_through_a_pause() {
+        for was_paused in [false, true] {
+            let mut harness = cluster();
+            let wire = Some(&MessageSummary::Other { term: Term(1) });
+            harness.observe(&Fact::Delivered { packet: &packet(3, 2), wire }).unwrap();
+            harness.now += Duration::from_millis(200);
+            if was_paused {
+                harness.observe(&Fact::TimersDisturbed { node: NodeId(2), rate: None }).unwrap();
+            }
+            harness.enter_term(2, 1, Some(3));
+            let result = harness.emit(2, Event::Term { term: Term(2), vote: Some(NodeId(2)) });
+            assert_eq!(result.is_ok(), was_paused, "{result:?}");
         }
     }
 

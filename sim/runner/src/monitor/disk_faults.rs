@@ -16,6 +16,8 @@ pub struct DiskFaults {
     refused: NodeSet,
     /// Disks that have a capacity now.
     full: NodeSet,
+    /// Disks that were wiped. Their servers have had no chance to keep space free.
+    emptied: NodeSet,
     /// See [`DiskFaults::may_have_noticed`].
     noticed: NodeSet,
 }
@@ -84,6 +86,7 @@ impl DiskFaults {
                     None => self.full.remove(*node),
                 }
             }
+            Observed::Executed { command: SimCommand::Wipe { node } } => self.emptied.insert(*node),
             _ => {}
         }
         self.noticed = self.noticed.or(self.full);
@@ -98,7 +101,7 @@ impl DiskFaults {
     /// A server refuses to start. Returns whether a disk fault justifies that.
     pub fn record_refusal(&mut self, node: NodeId) -> bool {
         self.refused.insert(node);
-        self.corrupted.or(self.failed_since_boot).contains(node)
+        self.corrupted.or(self.failed_since_boot).or(self.emptied.and(self.noticed)).contains(node)
     }
 
     /// The servers whose last attempt to start ended in a refusal.
@@ -139,6 +142,18 @@ mod tests {
         assert!(faults.may_have_noticed(NODE));
         faults.observe(&Observed::Booting { node: NODE, boot: 2 });
         assert!(!faults.may_have_noticed(NODE));
+    }
+
+    #[test]
+    fn a_full_disk_justifies_a_refusal_only_if_the_server_has_lost_its_files() {
+        let conditions = labrpc::sim::DiskConditions { capacity: Some(0), ..Default::default() };
+        let fill = SimCommand::Disk { node: NODE, conditions };
+        let wipe = SimCommand::Wipe { node: NODE };
+        for commands in [&[&fill][..], &[&wipe], &[&fill, &wipe]] {
+            let mut faults = DiskFaults::default();
+            commands.iter().for_each(|command| faults.observe(&Observed::Executed { command }));
+            assert_eq!(faults.record_refusal(NODE), commands.len() == 2, "{commands:?}");
+        }
     }
 
     #[test]

@@ -39,6 +39,7 @@ impl ProtocolMonitor for RingMonitor {
         if let Some(fact) = self.fact_of(seen) {
             self.with_oracle(|oracle| fact.tell(oracle));
         }
+        self.ledger.disk_faults.observe(seen);
         match *seen {
             Observed::Reported { node, report } => {
                 if let Some((node, step)) = node.zip(report.downcast_ref()) {
