@@ -69,7 +69,9 @@ fn the_swarms_reach_every_pair() {
     for seed in 0..100 {
         let focus = |suite, name| (suite, swarm::single_feature(suite, name, seed).unwrap());
         let plain = master.plan(master.scenario("master-swarm").unwrap(), seed, None);
-        for (suite, plan) in [focus(&shards, "pairs"), focus(&ring, "pairs"), (&master, plain)] {
+        let focused =
+            [focus(&shards, "pairs"), focus(&ring, "pairs"), focus(&master, "replacements")];
+        for (suite, plan) in focused.into_iter().chain([(&master, plain)]) {
             let marks = marks(suite, &plan);
             missing.retain(|mark| marks[*mark] == 0);
         }

@@ -108,6 +108,7 @@ const KEPT: &[(&str, Proof)] = &[
         Proof::Order("serve while each sync", "transfers leadership to"),
     ),
     ("repeated-deletions-delay-a-shard", Proof::Order("INSTALLED", "deleted")),
+    ("slow-leader-after-a-partition", Proof::Bug("hung-leader-stays", "service")),
     ("leader-with-a-slow-disk", Proof::Bug("clerk-never-waits-longer", "service")),
     ("stamps-fill-a-full-disk", Proof::Order("is nearly full", "collect")),
     ("handover-to-a-full-server", Proof::Bug("handover-trusts-old-reports", "service")),

@@ -22,6 +22,8 @@ pub(crate) struct DiskCheck {
     timed: Option<(Index, Time)>,
     /// How long they took to store the last such entry.
     others_take: Duration,
+    /// What they had stored at the last timeout, and when that was.
+    seen: (Index, Time),
 }
 
 impl Raft {
@@ -56,7 +58,11 @@ impl Raft {
         let check = &mut self.disk_check;
         if let Some((_, since)) = check.timed.take_if(|(index, _)| *index <= stored) {
             check.others_take = self.now.since(since);
+        } else if check.timed.is_none() && stored > check.seen.0 {
+            // They are so quick that no timeout sees them at work.
+            check.others_take = check.others_take.min(self.now.since(check.seen.1));
         }
+        check.seen = (stored, self.now);
         check.timed = check.timed.or((last > stored).then_some((last, self.now)));
     }
 

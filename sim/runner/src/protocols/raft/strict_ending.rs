@@ -19,7 +19,7 @@ use crate::monitor::Monitored;
 use labrpc::settings::{DISK_ROOM_LEFT, ROOM_MARGIN_BYTES, Setting};
 use labrpc::sim::{DiskVersion, NodeSet, SimCommand, SimDuration};
 use labrpc::{NodeId, Term, Time};
-use sim_model::plan::{KvOp, PlannedOp, PlannedTtl, ReadMode};
+use sim_model::plan::{Action, KvOp, PlannedOp, PlannedTtl, ReadMode};
 use sim_model::{ClusterProcedure, Procedure};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -300,6 +300,11 @@ impl PlanRunner {
         let reads_need_no_entry = knobs.noop && knobs.reads != ReadMode::Log;
         let free = self.free_space_on_full_disks().filter(|_| reads_need_no_entry);
         let (Some(_), Some(&writer)) = (free, all.clients.first()) else { return Ok(()) };
+        let fills = |it: &Action| matches!(it, Action::Disk { conditions, .. } if conditions.capacity.is_some());
+        if self.plan.faults.iter().any(|fault| fills(&fault.action)) {
+            // A leader whose disk was full a moment ago has rightly chosen a successor with space.
+            self.lab.sleep(FULL_DISK_NOTICED).await;
+        }
         let when = "while other programs fill all disks";
         self.lab.note(None, &format!("PHASE endure: read {when}"));
         let leaders = Vec::from_iter(all.groups.iter().filter_map(|group| self.leader_of(*group)));
