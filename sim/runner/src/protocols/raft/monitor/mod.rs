@@ -54,7 +54,7 @@ pub struct RaftMonitor {
     pub controller: ControllerHistory,
     marks: ServiceMarks,
     ages: Option<ReadAges>,
-    /// Only in a strict run, and not of a sharded store, whose Raft the other labs check for less.
+    /// Only in a strict run. A sharded store has none, because the cheaper labs run the same Raft.
     confirmations: Option<Confirmations>,
     /// Only if its service also reads under leases.
     leases: Option<Leases>,
