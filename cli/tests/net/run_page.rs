@@ -232,6 +232,138 @@ fn a_page_shows_a_second_run_an_explanation_or_a_history() {
     assert_eq!(browser.errors(), Vec::<Value>::new());
 }
 
+/// In this run, S5 is cut off as the leader of T1, and does not learn that S2 has replaced it.
+#[test]
+#[cfg(feature = "zoo")]
+fn a_laptop_shows_the_real_leader_the_faulty_line_and_the_logs_without_scrolling() {
+    let sandbox = Sandbox::new("page-laptop");
+    let Some(browser) = Browser::start() else { return };
+    browser.resize(1_280, 800);
+    sandbox.run_ok(&args("view backup --bug commit-unclamped"));
+    open(&browser, &sandbox, "run.html");
+    let painted = "const x = viewer.overview.pixel(lastAtMost(viewer.run.time, 3e6));
+        const [r, g, b] = find('overview').getContext('2d').getImageData(x, 15, 1, 1).data;
+        const colour = `#${((r << 16) | (g << 8) | b).toString(16).padStart(6, '0')}`;
+        return Object.keys(colours).find((name) => colours[name] === colour);";
+    assert_eq!(browser.run(painted, &[]), "t3", "after three seconds, S2 leads in T3");
+    let fits = "const code = document.querySelector('#story pre');
+        const logs = [...document.querySelectorAll('a.conflict')];
+        const bottom = Math.max(...logs.map((it) => it.getBoundingClientRect().bottom));
+        return [code.scrollWidth <= code.clientWidth, logs.length > 0 && bottom <= innerHeight];";
+    assert_eq!(browser.run(fits, &[]), json!([true, true]));
+    assert_eq!(browser.errors(), Vec::<Value>::new());
+}
+
+#[test]
+#[cfg(feature = "zoo")]
+fn a_narrow_window_scrolls_to_the_selected_event() {
+    let sandbox = Sandbox::new("page-narrow");
+    let Some(browser) = Browser::start() else { return };
+    browser.resize(800, 600);
+    sandbox.run_ok(&args("view backup --bug commit-unclamped"));
+    let y =
+        "find('diagrams').getBoundingClientRect().y + viewer.diagrams[0].spot(viewer.cursor)[1]";
+    for (file, keys) in [("run.html#e=3668", ""), ("run.html", "c"), ("run.html", "]")] {
+        open(&browser, &sandbox, file);
+        if !keys.is_empty() {
+            assert_eq!(value(&browser, "scrollY"), 0, "the reader starts at the verdict");
+            browser.press(keys);
+        }
+        browser.wait_for(&format!("{y} > 0 && {y} < innerHeight"));
+    }
+    browser.run("find('search').value = 'S5 leader'; scrollTo(0, 0);", &[]);
+    browser.press("n");
+    browser.wait_for(&format!("{y} > 0 && {y} < innerHeight"));
+    assert_eq!(browser.errors(), Vec::<Value>::new());
+}
+
+#[test]
+#[cfg(feature = "zoo")]
+fn the_keyboard_reaches_the_logs_at_once_and_keeps_its_focus() {
+    const TAB: char = '\u{e004}';
+    const ENTER: &str = "\u{e007}";
+    const UP: &str = "\u{e013}";
+    let sandbox = Sandbox::new("page-focus");
+    let Some(browser) = Browser::start() else { return };
+    browser.resize(1_280, 800);
+    sandbox.run_ok(&args("view backup --bug commit-unclamped"));
+    open(&browser, &sandbox, "run.html");
+    let focuses =
+        |text: &str| browser.wait_for(&format!("document.activeElement.title.includes('{text}')"));
+    browser.press(&format!("{TAB}{ENTER}"));
+    focuses("S4: appends #54@T3");
+    browser.press(UP);
+    focuses("S3: appends #54@T15");
+    browser.press(ENTER);
+    browser.wait_for("find('current').textContent.startsWith('S3: appends #54@T15')");
+    focuses("S3: appends #54@T15");
+
+    let first = "document.querySelector('#state .cell').textContent";
+    browser.run("document.querySelector('#state button').focus()", &[]);
+    for _ in 0..2 {
+        let before = value(&browser, first);
+        browser.press(ENTER);
+        assert_ne!(value(&browser, first), before, "each press shows earlier entries");
+    }
+    browser.press("vl");
+    focuses("S4: appends #54@T3");
+    assert_eq!(browser.errors(), Vec::<Value>::new());
+}
+
+#[test]
+#[cfg(feature = "zoo")]
+fn a_search_knows_common_words_and_a_wrong_link_is_reported() {
+    let sandbox = Sandbox::new("page-words");
+    let Some(browser) = Browser::start() else { return };
+    sandbox.run_ok(&args("view swarm --seed 31 --bug duplicate-vote-counted"));
+    open(&browser, &sandbox, "run.html#e=1");
+    assert_eq!(value(&browser, "find('notice').textContent"), "");
+    let search = "return viewer.run.search(arguments[0]).map((e) => viewer.run.text(e)).join()";
+    for (query, wanted, unwanted) in [
+        ("partition", "cut the links", "CRASH"),
+        ("Elections", "becomes LEADER", "appends"),
+        ("reboot", "BOOT no. 2", "BOOT no. 1,"),
+    ] {
+        let found = browser.run(search, &[query]).to_string();
+        assert!(found.contains(wanted) && !found.contains(unwanted), "{query}: {found}");
+    }
+    for number in ["999999", "0", "x"] {
+        open(&browser, &sandbox, &format!("run.html#e={number}"));
+        let notice = value(&browser, "find('notice').textContent").to_string();
+        assert!(notice.contains(&format!("no event {number}, only e1 to")), "{notice}");
+    }
+    browser.press("c");
+    assert_eq!(value(&browser, "find('notice').textContent"), "");
+    assert_eq!(browser.errors(), Vec::<Value>::new());
+}
+
+#[test]
+#[cfg(feature = "zoo")]
+fn a_page_lists_blocked_tasks_and_the_command_that_inspects_the_selected_event() {
+    let sandbox = Sandbox::new("page-inspect");
+    let Some(browser) = Browser::start() else { return };
+    sandbox.run_ok(&args("view kv-read-at-a-deposed-leader --bug local-read --against"));
+    open(&browser, &sandbox, "run.html");
+    let blocked = "viewer.runs.forEach((run, at) => (run.blocked = at ? '' : arguments[0]));
+        showStory(viewer);
+        return [...find('blocked').querySelectorAll('h2, pre')].map((it) => it.textContent);";
+    let lines = "S1: <b>send</b> at raft.go:160\nS2: lock at raft.go:12";
+    assert_eq!(browser.run(blocked, &[lines]), json!(["Blocked at the end", lines]));
+    assert_eq!(browser.run(blocked, &[""]), json!([]));
+
+    let commands = "viewer.commands = [['Inspect', 'shardlab inspect x']];
+        showStory(viewer);
+        return [[4, 0], [9, 0], [9, 1]].map(([e, run]) => {
+          viewer.select(e, viewer.runs[run]);
+          return find('story').querySelector('code')?.textContent ?? null;
+        });";
+    assert_eq!(
+        browser.run(commands, &[]),
+        json!(["shardlab inspect x --at e5", "shardlab inspect x --at e10", null])
+    );
+    assert_eq!(browser.errors(), Vec::<Value>::new());
+}
+
 #[test]
 fn hostile_text_stays_text() {
     let sandbox = Sandbox::new("page-hostile");

@@ -4,6 +4,8 @@
 /** The room for the names of the lanes, in pixels. */
 const GUTTER = 70;
 const AXIS = 18;
+/** The height of the leaders of one group in the overview. */
+const STRIP = 14;
 /** With more events in sight, a lane only shows where it is busy. */
 const MAX_DRAWN = 900;
 const MAX_LABELLED = 300;
@@ -18,6 +20,8 @@ const ARROWS = {
 /** The colour and slant for a status. */
 const HATCHES = new Map(Object.entries({ down: ["bad", 4], paused: ["muted", 0] }));
 const termColour = (term) => `t${term % 6}`;
+/** A name that fits into the gutter. */
+const shortened = (name) => name.replace(/^(.{4}).{3,}(.{5})$/su, "$1…$2");
 const clamp = (value, low, high) => Math.max(low, Math.min(high, value));
 
 /** Whether a text comes close to one of the places `[left, y, right]`. */
@@ -96,13 +100,17 @@ class Axis {
 }
 
 class Diagram {
-  constructor(run, room) {
+  constructor(run) {
     this.run = run;
     const isActive = (e) => !["recover", "timer"].includes(run.shape(e).kind);
     const order = (lane) => `${+!!lane.client} ${lane.group ?? ""}`;
     this.lanes = run.lanes.filter((lane) => lane.events.some((e) => !lane.client || isActive(e)));
     if (!this.lanes.length) this.lanes = run.lanes.filter((lane) => lane.events.length);
     this.lanes.sort((a, b) => order(a).localeCompare(order(b), "en", { numeric: true }));
+  }
+
+  /** Spreads the lanes over about `room` pixels. */
+  fit(room) {
     this.pitch = clamp(Math.floor(room / this.lanes.length), 32, 62);
     this.height = AXIS + this.pitch * this.lanes.length + 8;
   }
@@ -142,7 +150,7 @@ class Diagram {
       if (isNew) pen.box(0, y - pitch / 2 - 6, pen.width, 1, "line");
       if (group && (isNew || !row)) pen.text(0, y - 14, group, "muted");
       const label = `${name || "faults"} ${alias ?? ""}`.trim();
-      pen.text(0, y, label.replace(/^(.{4}).{3,}(.{5})$/su, "$1…$2"), "ink");
+      pen.text(0, y, shortened(label), "ink");
     });
   }
 
@@ -343,26 +351,34 @@ function hasUnsynced(run, lane, e) {
 /** The whole run: leaders, faults, flags, key events, and the share of failing futures. */
 function drawOverview(canvas, run, view, curves) {
   const top = curves.length ? 84 : 0;
-  const pen = new CanvasPen(canvas, top + 46);
+  const bottom = top + 12 + STRIP * Math.max(1, run.leaders.size);
+  const pen = new CanvasPen(canvas, bottom + 22);
   const axis = new Axis(run, wholeOf(run), pen.width);
-  pen.box(GUTTER, 0, pen.width, top + 42, "panel");
-  pen.text(0, top + 20, "whole run", "muted");
-  for (const lane of run.lanes) {
-    eachSpan(axis, lane.looks, (e, left, right) => {
-      if (run.field(lane, "role", e)?.value !== "leader") return;
-      pen.box(left, top + 15, right - left, 6, termColour(run.amount(lane, "term", e)));
+  pen.box(GUTTER, 0, pen.width, bottom + 19, "panel");
+  pen.text(0, bottom + 9, "whole run", "muted");
+  [...run.leaders].forEach(([group, leaders], row) => {
+    const y = top + 12 + STRIP * (row + 0.5);
+    pen.text(0, y, shortened(group || "leader"), "muted");
+    eachSpan(axis, leaders.events, (e, left, right) => {
+      if (!leaders.at(e)) return;
+      const { lane, term } = leaders.at(e);
+      // Two terms can have the same colour, so a gap and a name tell them apart.
+      pen.box(left, y - 6, Math.max(1, right - left - 1), 12, termColour(term));
+      const name = term ? `${lane.name} T${term}` : lane.name;
+      const spare = right - left - widthOf(name);
+      if (spare > 4) pen.text(left + spare / 2, y, name, "black");
     });
-  }
-  eachSpan(axis, run.faults, (_, x) => pen.box(x, top + 12, 1.5, 12, "bad"));
+  });
+  eachSpan(axis, run.faults, (_, x) => pen.box(x, top + 9, 1.5, bottom - top - 7, "bad"));
   eachSpan(axis, run.flags, (_, x) => drawFlag(pen, x, top + 1));
   const left = clamp(GUTTER + (view.left - axis.left) * axis.scale, GUTTER, pen.width - 4);
   const right = GUTTER + (view.left + view.span - axis.left) * axis.scale;
-  pen.box(left, 0, Math.max(4, right - left), top + 42, "accent", 0.2);
+  pen.box(left, 0, Math.max(4, right - left), bottom + 19, "accent", 0.2);
   axis.badges = [];
   run.story.reduceRight((free, e, at) => {
     const x = Math.min(free, Math.max(axis.pixel(e), GUTTER + 19 * at));
-    drawBadge(pen, x, top + 33, at + 1, "ink");
-    axis.badges.push({ e, x, y: top + 33 });
+    drawBadge(pen, x, bottom + 10, at + 1, "ink");
+    axis.badges.push({ e, x, y: bottom + 10 });
     return x - 19;
   }, Infinity);
   curves.forEach(({ name, points }, at) => {

@@ -10,6 +10,7 @@ const KEYS = {
   0: "whole",
   p: "cone",
   a: "all",
+  l: "skip",
   s: "svg",
   t: "theme",
   "?": "help",
@@ -30,7 +31,7 @@ class Viewer {
       second.x = second.x.map((x, e) => (e <= last ? run.x[e] : x + offset));
       second.story = [];
     }
-    this.diagrams = this.runs.map((it) => new Diagram(it, second ? 230 : 330));
+    this.diagrams = this.runs.map((it) => new Diagram(it));
     for (const diagram of this.diagrams) {
       diagram.canvas = Object.assign(make("canvas"), {
         role: "img",
@@ -52,12 +53,20 @@ class Viewer {
   followLink() {
     const options = new URLSearchParams(location.hash.slice(1));
     const run = this.runs[options.get("run") - 1] ?? this.runs[0];
-    const number = parseInt(options.get("e"));
+    const wanted = options.get("e");
+    const event = run.position(Number(wanted?.match(/^e?(\d+)$/)?.[1]));
+    const exists = event >= 0 && event < run.count;
     // A check of the final phase fails long after the events that matter.
     const key = run.violation ? run.story.findLast((e) => run.shape(e).lane) : run.story[0];
     const usual =
       this.difference ?? (this.noReturn && run.position(this.noReturn)) ?? key ?? run.count - 1;
-    this.select(number ? run.position(number) : usual, run);
+    this.select(exists ? event : usual, run);
+    // Without a link to an event, the reader starts at the verdict.
+    this.mustReveal = exists;
+    if (exists || wanted === null) return;
+    const [first, last, shown] = [0, run.count - 1, this.cursor].map((e) => `e${run.number(e)}`);
+    fill("notice", `There is no event ${wanted}, only ${first} to ${last}. This is ${shown}.`);
+    find("notice").scrollIntoView({ block: "nearest" });
   }
 
   /** Moves the cursor, and scrolls to it. */
@@ -72,9 +81,23 @@ class Viewer {
     // Browsers limit how often a page may change its address.
     clearTimeout(this.linking);
     this.linking = setTimeout(() => history.replaceState(null, "", hashOf(run, cursor)), 200);
+    fill("notice");
     showEvent(run, cursor, this.past, (e) => this.isShown(e));
+    showInspect(this.commands, run, cursor);
     this.showState();
+    this.mustReveal ||= !this.playing;
     this.redraw();
+  }
+
+  /** Scrolls down if the cursor is below the window. Never up, as the reader may watch a panel. */
+  reveal() {
+    const diagram = this.diagrams[this.runs.indexOf(this.run)];
+    const y = diagram.canvas.getBoundingClientRect().top + diagram.spot(this.cursor)[1];
+    if (y < innerHeight - 10) return;
+    const hidden = find("current").getBoundingClientRect().bottom - innerHeight;
+    // The width of the window decides which of the two can scroll.
+    for (const it of [window, document.querySelector("main")])
+      it.scrollBy(0, Math.min(Math.ceil(hidden), y - innerHeight / 4));
   }
 
   /** In the other run: the same event up to the first difference, and then the same time. */
@@ -135,9 +158,13 @@ class Viewer {
       this.explanation?.curves ?? [],
     );
     for (const it of this.diagrams) it.draw(new CanvasPen(it.canvas, it.height), 0, this.scene(it));
+    if (this.mustReveal) this.reveal();
+    this.mustReveal = false;
   }
 
   drawAll() {
+    // In a low window, the lanes leave room for the logs of five servers.
+    for (const it of this.diagrams) it.fit(Math.min(innerHeight - 580, this.runs[1] ? 230 : 330));
     const height = drawLegend(new CanvasPen(find("legend"), 1), 0, this.diagrams);
     drawLegend(new CanvasPen(find("legend"), height), 0, this.diagrams);
     this.showState();
@@ -244,6 +271,7 @@ class Viewer {
       whole: () => this.look(wholeOf(this.run)),
       cone: () => this.select(this.cursor),
       all: () => this.select(this.cursor),
+      skip: focusState,
       svg: () => this.saveSvg(),
       theme: () => this.setTheme(!this.isDark),
       help: () => find("keys").showModal(),
@@ -289,7 +317,12 @@ class Viewer {
     )
       return;
     const inSearch = { Enter: () => this.search(shiftKey ? -1 : 1), Escape: () => target.blur() };
+    const inLog = {
+      ArrowUp: () => focusNeighbour(target, -1),
+      ArrowDown: () => focusNeighbour(target, 1),
+    };
     const actions = {
+      ...(target.matches("a.cell") && inLog),
       ArrowLeft: () => this.step(-1, shiftKey),
       ArrowRight: () => this.step(1, shiftKey),
       Home: () => this.select(0),

@@ -5,7 +5,19 @@ const COLUMNS = ["role", "term", "vote", "commit", "applied"];
 const MAX_FIELDS = 24;
 const find = (id) => document.getElementById(id);
 const present = (children) => children.flat(9).filter(Boolean);
-const fill = (id, ...children) => find(id).replaceChildren(...present(children));
+
+/** Replaces the content of an element. The focus moves to the counterpart of what had it. */
+function fill(id, ...children) {
+  const [panel, old] = [find(id), document.activeElement];
+  const peers = () => [...panel.getElementsByTagName(old.tagName)];
+  const at = peers().indexOf(old);
+  panel.replaceChildren(...present(children));
+  if (at < 0) return;
+  const fresh = peers();
+  const isSame = (it) => it.href === old.href && it.textContent === old.textContent;
+  const same = [...fresh.slice(at), ...fresh.slice(0, at).reverse()].find(isSame);
+  (same ?? fresh[at] ?? fresh.at(-1))?.focus({ preventScroll: true });
+}
 
 /** Makes an element from `tag.class.class`. Text never becomes markup. */
 function make(kind, ...children) {
@@ -31,6 +43,14 @@ function eventRow(run, e, text = run.sentence(e)) {
   return link(run, e, `.row.${run.shape(e).kind}`, make("small", `e${run.number(e)}`), text);
 }
 
+const commandRows = (name, text) => [make("small", name), make("code", text)];
+
+/** The command that inspects an event. It repeats the first run, so it has none for the second. */
+function showInspect(commands, run, e) {
+  const [name, text] = commands.find(([name]) => name === "Inspect") ?? [];
+  if (name) fill("inspect", !run.isSecond && commandRows(name, `${text} --at e${run.number(e)}`));
+}
+
 function showStory({ runs, difference, explanation, commands, excerpt }) {
   const [run] = runs;
   const { violation, story } = run;
@@ -44,6 +64,14 @@ function showStory({ runs, difference, explanation, commands, excerpt }) {
   );
   fill("detail", violation?.detail.split("\n")[0] ?? run.title);
   const section = (title, ...rows) => present(rows).length > 0 && [make("h2", title), rows];
+  const blocked = (it) =>
+    it.blocked && [runs[1] && make("small", it.title), make("pre", it.blocked)];
+  fill("blocked", section("Blocked at the end", runs.map(blocked)));
+  const codeLine = (line) => make(line.startsWith(">") ? "mark" : "span", line);
+  const command = ([name, text]) =>
+    name === "Inspect"
+      ? Object.assign(make("p"), { id: "inspect" })
+      : make("p", commandRows(name, text));
   const keyEvent = (e, at) =>
     link(
       run,
@@ -73,7 +101,12 @@ function showStory({ runs, difference, explanation, commands, excerpt }) {
       "The property",
       violation?.property && make("p", violation.property, make("small", ` (${violation.source})`)),
     ),
-    excerpt && section("The line", make("small", excerpt.place), make("pre", excerpt.code)),
+    excerpt &&
+      section(
+        "The line",
+        make("small", excerpt.place),
+        make("pre", excerpt.code.match(/[^\n]*\n/g)?.map(codeLine)),
+      ),
     runs[1] &&
       section(
         "First difference",
@@ -88,10 +121,7 @@ function showStory({ runs, difference, explanation, commands, excerpt }) {
     ),
     section("The lesson", violation?.lesson),
     explanation && section("Point of no return", explanationRows(run, explanation)),
-    section(
-      "Commands",
-      commands.map(([name, text]) => make("p", make("small", name), make("code", text))),
-    ),
+    section("Commands", commands.map(command)),
   );
   document.body.classList.toggle("bare", !find("story").firstChild);
 }
@@ -171,8 +201,8 @@ function stateTable(run, e, title, shift, scrollLogs) {
   const own = run.lanes[run.shape(e).lane];
   const text = (e === run.violation?.event ? run.violation.detail : "") + run.text(e);
   const cells = clamp(Math.floor((find("state").clientWidth - 490) / 36), 8, 40);
-  const button = (label, by) =>
-    Object.assign(make("button", label), { onclick: () => scrollLogs(by) });
+  const button = (label, ariaLabel, by) =>
+    Object.assign(make("button", label), { ariaLabel, onclick: () => scrollLogs(by) });
   // The group that failed comes first.
   const failed = servers.filter(
     (lane) => run.violation && lane === run.lanes[run.shape(run.violation.event).lane],
@@ -195,7 +225,7 @@ function stateTable(run, e, title, shift, scrollLogs) {
     const heads = hasLogs
       ? [
           run.hasSnapshots ? "snapshot" : "",
-          ["last ", button("‹", -cells), button("›", cells)],
+          ["last ", button("‹", "Earlier entries", -cells), button("›", "Later entries", cells)],
           make("div.log", indexes.map(number)),
         ]
       : [""];
@@ -237,6 +267,22 @@ function stateTable(run, e, title, shift, scrollLogs) {
   ];
 }
 
+/** A selector for the log entries in the column of a cell. */
+const columnOf = (cell) => `a.cell:nth-child(${[...cell.parentNode.children].indexOf(cell) + 1})`;
+
+/** Focuses the log entry that the selected event names, or else what comes closest to it. */
+function focusState() {
+  const first = (selector) => find("state").querySelector(selector);
+  const named = first(".focus") && `.own ${columnOf(first(".focus"))}`;
+  present([named, ".own a.cell", "a.cell", ".own a", "a"]).map(first).find(Boolean)?.focus();
+}
+
+/** Moves the focus from a log entry to the one above or below it. */
+function focusNeighbour(cell, direction) {
+  const cells = [...find("state").querySelectorAll(columnOf(cell))];
+  cells[cells.indexOf(cell) + direction]?.focus();
+}
+
 /** The log of the latest leader or, without a leader, the most up-to-date log (§5.4.1). */
 function leadingLog(run, e, members, logs) {
   const ranks = members.map((lane, at) => {
@@ -264,7 +310,7 @@ function serverRows(run, lane, e, columns, log) {
   const more = make("td.more", fields.filter((it) => recent.includes(it)).map(item), rest);
   more.colSpan = log ? columns.length + 3 : 1;
   const row = make(
-    "tr.server",
+    lane === run.lanes[run.shape(e).lane] ? "tr.server.own" : "tr.server",
     make("th", `${lane.name} ${lane.alias ?? ""}`),
     columns.map(cell),
     log || more,

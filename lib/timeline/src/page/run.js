@@ -6,6 +6,12 @@
 
 const MINOR = new Set(["timer", "detail"]);
 const SURVIVES_CRASH = /^(durable|disk|clock|cut)/;
+/** Words that readers search for, and how the events that they mean begin. */
+const TOPICS = [
+  [/^partition/i, /^e\d+ (cut|heal) /],
+  [/^elect/i, /: (becomes (leader|(pre-)?candidate)|votes for|refuses vote)/],
+  [/^re(start|boot)/i, /: BOOT no\. (?!1\b)/],
+];
 /** Logs never change. Each entry points to the entry `below`, so versions share their entries. */
 const EMPTY_LOG = { base: 0, baseTerm: 0, baseBy: -1, top: null };
 
@@ -76,6 +82,11 @@ class Run {
     this.shapes.forEach((shape) => this.prepare(shape));
     this.decode(next);
     this.index();
+    const voters = this.lanes.filter((lane) => lane.fields.has("role"));
+    const groups = [...new Set(voters.map((lane) => lane.group))];
+    this.leaders = new Map(
+      groups.map((group) => [group, this.leadersOf(voters.filter((it) => it.group === group))]),
+    );
     // A checked run without disk operations has readers who need not know of disks.
     this.knowsDisks = this.checked
       ? this.shapes.some((shape) => shape.kind === "disk") ||
@@ -181,6 +192,22 @@ class Run {
     }
   }
 
+  /** The successive leaders of a group. One that is deposed may not know it for a long time. */
+  leadersOf(members) {
+    const turns = members.flatMap((lane) => {
+      const { events, values } = lane.fields.get("role");
+      const leads = (at) => Boolean(values[at]) && this.fill(events[at], values[at]) === "leader";
+      return events.flatMap((e, at) => (leads(at) === leads(at - 1) ? [] : [[e, lane, leads(at)]]));
+    });
+    const leaders = new Versions();
+    for (const [e, lane, leads] of turns.sort(([a], [b]) => a - b)) {
+      const [current, term] = [leaders.values.at(-1), this.amount(lane, "term", e)];
+      if (leads && term >= (current?.term ?? 0)) leaders.add(e, { lane, term });
+      else if (lane === current?.lane) leaders.add(e, null);
+    }
+    return leaders;
+  }
+
   shape(e) {
     return this.shapes[this.ids[e]];
   }
@@ -265,7 +292,8 @@ class Run {
     const short = query.replace(/\bterm (?=\d)/gi, "T").replace(/\b(index|entry) #?(?=\d)/gi, "#");
     const patterns = (short.match(/(shard|configuration|group) \d+|\S+/gi) ?? []).map((word) => {
       const [start, end] = [/^\w/.test(word) ? "\\b" : "", /\d$/.test(word) ? "(?!\\d)" : ""];
-      return new RegExp(start + word.replace(/\W/g, "\\$&") + end, "i");
+      const topics = TOPICS.filter(([name]) => name.test(word)).map(([, it]) => it.source);
+      return new RegExp([start + word.replace(/\W/g, "\\$&") + end, ...topics].join("|"), "i");
     });
     const found = [];
     for (let e = 0; patterns.length && e < this.count; e++) {
