@@ -156,16 +156,20 @@ impl<M: StateMachine> Driver<M> {
         let unapplied = self.admission.unapplied_cost;
         let own = self.admission.room.spare(unapplied + wanted).saturating_sub(unapplied);
         limits.lower(own, own < wanted && unapplied == 0 && !self.begin_to_make_room());
-        let members = Vec::from_iter(self.node.membership().1.members());
-        self.admission.peers.retain(|peer, _| members.contains(peer));
-        let is_exhausted =
-            |peer: &&PeerRoom| peer.report.as_ref().is_some_and(|it| it.is_exhausted);
-        // A member without room for entries is as good as down, and a minority may be down.
-        let is_minority =
-            2 * self.admission.peers.values().filter(is_exhausted).count() < members.len();
+        let membership = self.node.membership().1.clone();
+        self.admission.peers.retain(|peer, _| membership.contains(*peer));
+        let is_exhausted = |voter: &&NodeId| {
+            let report = self.admission.peers.get(voter).and_then(|it| it.report.as_ref());
+            report.is_some_and(|it| it.is_exhausted)
+        };
+        // A member without room for entries is as good as down. Any learner may be down, and so
+        // may a minority of the voters.
+        let voters = &membership.voters;
+        let is_minority = 2 * voters.iter().filter(is_exhausted).count() < voters.len();
         let me = self.env.id();
         let now = self.env.now();
-        for member in members.into_iter().filter(|member| *member != me) {
+        for member in membership.members().filter(|member| *member != me) {
+            let may_be_down = is_minority || !voters.contains(&member);
             let accepted = self.admission.accepted;
             let step = self.admission.room.step();
             let peer = self.admission.peers.entry(member).or_default();
@@ -173,7 +177,7 @@ impl<M: StateMachine> Driver<M> {
             let age = now.since(peer.asked_at);
             let spare = peer.report.as_ref().map_or(u64::MAX, |it| it.spare.saturating_sub(since));
             if let Some(report) =
-                peer.report.as_ref().filter(|it| !(it.is_exhausted && is_minority))
+                peer.report.as_ref().filter(|it| !(it.is_exhausted && may_be_down))
             {
                 limits.lower(spare, since == 0 && age < CHECK_INTERVAL && !report.may_grow);
             }
