@@ -11,7 +11,7 @@
 
 use crate::ghost::ghost_state::HANDLED_WITHIN;
 use crate::ghost::{CheckResult, Fact, GhostState, Invariant, NodeMap};
-use labrpc::{Event, NodeId, Role, Time};
+use labrpc::{Event, NodeId, Role, Term, Time};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
 use sim_model::plan::Plan;
 use sim_model::system::MessageSummary;
@@ -54,8 +54,9 @@ struct Timer {
     reset: Option<Time>,
     /// When it last voted in this boot, and for whom.
     vote: Option<(Time, NodeId)>,
-    /// When a request to campaign may last have arrived.
-    asked: Option<Time>,
+    /// The latest term whose leader may have asked it to campaign. The request can wait for any
+    /// time, during a pause or a boot.
+    asked: Option<Term>,
     /// It has campaigned, and has not accepted a leader since.
     may_be_longer: bool,
     has_lost_data: bool,
@@ -70,10 +71,8 @@ impl Timer {
     fn check_early(&self, known: &GhostState, node: NodeId, shortest: Duration) -> CheckResult {
         let Some((at, candidate)) = self.vote else { return Ok(()) };
         let passed = known.min_elapsed(node, at);
-        let is_asked = self.asked.is_some_and(|asked| asked + HANDLED_WITHIN >= at);
-        // After a pause, the server handles requests of any age together with the vote.
-        let before = Time::from_nanos(at.nanos().saturating_sub(HANDLED_WITHIN.as_nanos() as u64));
-        if is_asked || !known.is_steady_since(node, before) || passed + HANDLED_WITHIN >= shortest {
+        let is_asked = known.memory(node).is_some_and(|memory| self.asked >= Some(memory.term));
+        if is_asked || !known.is_steady_since(node, at) || passed + HANDLED_WITHIN >= shortest {
             return Ok(());
         }
         Err(format!(
@@ -205,7 +204,7 @@ impl Invariant for ElectionTimeout {
                         timer.renew(now);
                     }
                     // A TimeoutNow request has this summary.
-                    MessageSummary::Other { term } if Some(term) >= own => timer.asked = Some(now),
+                    MessageSummary::Other { term } => timer.asked = timer.asked.max(Some(term)),
                     _ => {}
                 }
                 Ok(())
@@ -223,7 +222,6 @@ impl Invariant for ElectionTimeout {
 mod tests {
     use super::*;
     use crate::ghost::testing::{Harness, heartbeat, packet};
-    use labrpc::Term;
 
     /// The election timeout is between 300 and 600 ms.
     fn cluster() -> Harness<ElectionTimeout> {
@@ -244,18 +242,15 @@ mod tests {
     }
 
     #[test]
-    fn a_request_to_campaign_may_have_waited_through_a_pause() {
-        for was_paused in [false, true] {
+    fn a_request_to_campaign_may_wait_but_counts_only_in_its_term() {
+        for (asked, is_fine) in [(1, false), (2, true)] {
             let mut harness = cluster();
-            let wire = Some(&MessageSummary::Other { term: Term(1) });
+            let wire = Some(&MessageSummary::Other { term: Term(asked) });
             harness.observe(&Fact::Delivered { packet: &packet(3, 2), wire }).unwrap();
             harness.now += Duration::from_millis(200);
-            if was_paused {
-                harness.observe(&Fact::TimersDisturbed { node: NodeId(2), rate: None }).unwrap();
-            }
-            harness.enter_term(2, 1, Some(3));
-            let result = harness.emit(2, Event::Term { term: Term(2), vote: Some(NodeId(2)) });
-            assert_eq!(result.is_ok(), was_paused, "{result:?}");
+            harness.enter_term(2, 2, Some(3));
+            let result = harness.emit(2, Event::Term { term: Term(3), vote: Some(NodeId(2)) });
+            assert_eq!(result.is_ok(), is_fine, "{result:?}");
         }
     }
 

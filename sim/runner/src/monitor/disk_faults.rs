@@ -16,7 +16,7 @@ pub struct DiskFaults {
     refused: NodeSet,
     /// Disks that have a capacity now.
     full: NodeSet,
-    /// Disks that were wiped. Their servers have had no chance to keep space free.
+    /// Disks that were emptied. Their servers have had no chance to keep space free.
     emptied: NodeSet,
     /// See [`DiskFaults::may_have_noticed`].
     noticed: NodeSet,
@@ -73,6 +73,11 @@ impl DiskFaults {
         self.failed_since_boot = self.failed_since_boot.minus(nodes.minus(self.failing));
     }
 
+    /// The server has lost its files, or is about to discard them.
+    pub fn empty(&mut self, node: NodeId) {
+        self.emptied.insert(node);
+    }
+
     /// Follows the events that [`DiskFaults::may_have_noticed`] depends on.
     pub fn observe(&mut self, seen: &Observed<'_>) {
         match seen {
@@ -86,7 +91,7 @@ impl DiskFaults {
                     None => self.full.remove(*node),
                 }
             }
-            Observed::Executed { command: SimCommand::Wipe { node } } => self.emptied.insert(*node),
+            Observed::Executed { command: SimCommand::Wipe { node } } => self.empty(*node),
             _ => {}
         }
         self.noticed = self.noticed.or(self.full);

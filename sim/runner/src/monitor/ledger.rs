@@ -214,11 +214,12 @@ impl RunLedger {
         }
     }
 
-    /// Only a fault of its disk excuses a server that can see how much room it has.
+    /// Only a fault of its disk excuses a server that can see how much room it has. A refusal to
+    /// start has been judged already.
     #[cold]
     fn check_halt(&mut self, node: NodeId, why: &str) {
         let is_excused = self.ever_damaged.contains(&node)
-            || self.disk_faults.failed_since_boot().contains(node);
+            || self.disk_faults.failed_since_boot().or(self.disk_faults.refused()).contains(node);
         if self.plan.settings.contains_key(settings::DISK_ROOM_LEFT.name) && !is_excused {
             let check = if why.contains("the disk is full") { "room-kept" } else { "healthy-disk" };
             if !(why.contains("removed from the ring") && self.may_be_removed(node)) {

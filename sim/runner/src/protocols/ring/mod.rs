@@ -93,7 +93,10 @@ impl RingRun {
             return self.system.boot(env.clone(), setup).await;
         };
         let (run, node) = (self.clone(), env.clone());
-        let on_emptied = move || run.tell_oracle_from(&node, RingFact::Emptied(node.id()));
+        let on_emptied = move || {
+            run.lab.with_ledger(|ledger| ledger.disk_faults.empty(node.id()));
+            run.tell_oracle_from(&node, RingFact::Emptied(node.id()));
+        };
         let (inspector, space) =
             ring.boot_inspected(env.clone(), setup, Box::new(on_emptied)).await?;
         self.tell_oracle_from(env, RingFact::Recovered(env.id(), inspector()));
