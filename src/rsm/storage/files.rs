@@ -8,7 +8,7 @@
 //! ```
 
 use super::room::Room;
-use super::stored::{Stored, UnsavedChanges};
+use super::stored::{Retry, Stored, UnsavedChanges};
 use crate::engine::stream::{self, Encoder, Loader};
 use crate::engine::{
     Batch, Checkpoint, DiskEngine, DiskOptions, Engine, EngineError, Label, Malformed, MemoryEngine,
@@ -17,7 +17,7 @@ use crate::raft::{EntryId, Incoming, Index, ReceivedChunk, storage};
 use crate::rsm::bugs::bug;
 use crate::rsm::config::{EngineConfig, EngineKind, ServiceConfig};
 use labrpc::persister::{SnapshotId, Snapshots};
-use labrpc::{BlockingDisk, DiskError, Env, Time, Tuning};
+use labrpc::{BlockingDisk, DiskError, Env, Tuning};
 use std::sync::Arc;
 
 /// The file of a disk engine that is not complete yet.
@@ -134,13 +134,13 @@ impl Files {
     }
 
     /// Commits a batch to the engine of `previous`, and makes the result durable if there is room.
-    /// Otherwise the next attempt is due at `retry_at`. `None`: the disk engine has no room, and
-    /// the memory has none for further changes.
-    pub fn commit(
+    /// Otherwise `retry` says when the next attempt is due. `None`: the disk engine has no room,
+    /// and the memory has none for further changes.
+    pub(super) fn commit(
         &self,
         previous: &Stored,
         batch: &Arc<Batch>,
-        retry_at: Time,
+        retry: Retry,
     ) -> Result<Option<Stored>, EngineError> {
         let Stored { engine, file, unsaved, .. } = previous;
         let merged = unsaved.as_ref().map(|earlier| Arc::new(earlier.batch.followed_by(batch)));
@@ -165,8 +165,8 @@ impl Files {
             self.room.drop_claim();
             let base = unsaved.as_ref().map_or(&previous.view, |it| &it.base).clone();
             let batch = batch.clone();
-            let retry = (self.room.for_files(), retry_at);
-            return Ok(Some(previous.with_unsaved(UnsavedChanges { base, batch, bytes, retry })));
+            let changes = UnsavedChanges { base, batch, bytes, room: self.room.for_files(), retry };
+            return Ok(Some(previous.with_unsaved(changes)));
         };
         let mut stored = Stored::new(checkpoint, engine.clone(), file.clone());
         stored.is_saved = file.is_some() || stored.snapshot_bytes() <= self.room.for_files();

@@ -44,14 +44,13 @@ use readers::Readers;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use stored::Retry;
 
 /// After a chunk of this size, the link is so fast that it would wait for the next read.
 const READ_AHEAD_FROM: u64 = 1 << 20;
 
-/// The pause before another attempt at a commit for which the disk had no room.
+/// The pause between two looks at a disk that had no room for a commit.
 const ROOM_PAUSE: Duration = Duration::from_millis(500);
-/// The most pauses between two attempts, if the disk shows no more room.
-const IDLE_PAUSES: u32 = 20;
 /// After this many pauses without room for a leader's snapshot, a server gives it up and stops.
 const RECEIVER_PAUSES: u32 = 60;
 
@@ -246,21 +245,24 @@ impl Storage {
         previous: &Arc<Stored>,
         batch: Arc<Batch>,
     ) -> BoxFuture<'static, Arc<Stored>> {
+        let mut last = previous.unsaved.as_ref().map(|it| it.retry);
         let previous = previous.clone();
         let storage = self.clone();
-        let attempt = move || {
+        let mut attempt = move || {
             let previous = previous.clone();
             let batch = batch.clone();
             let shared = storage.shared.clone();
             let is_limited = storage.room.is_known();
-            let retry_at =
-                if is_limited { storage.env.now() + IDLE_PAUSES * ROOM_PAUSE } else { Time::NEVER };
-            storage.run(move |files| {
-                let stored = files.commit(&previous, &batch, retry_at)?;
+            let retry =
+                if is_limited { Retry::after(last, storage.env.now()) } else { Retry::NEVER };
+            last = Some(retry);
+            let job = storage.run(move |files| {
+                let stored = files.commit(&previous, &batch, retry)?;
                 Ok(stored.map(|it| if it.is_saved { keep(&shared, it) } else { Arc::new(it) }))
-            })
+            });
+            (job, retry)
         };
-        let mut job = attempt();
+        let (mut job, mut retry) = attempt();
         let env = self.env.clone();
         let room = self.room.clone();
         Box::pin(async move {
@@ -268,15 +270,14 @@ impl Storage {
                 if let Some(stored) = job.await {
                     return stored;
                 }
-                // Each attempt writes much. Only a sweep makes room that the disk does not show.
                 let before = room.for_files();
-                for _ in 0..IDLE_PAUSES {
+                loop {
                     env.sleep(ROOM_PAUSE).await;
-                    if room.for_files() > before {
+                    if room.for_files() > before || env.now() >= retry.at {
                         break;
                     }
                 }
-                job = attempt();
+                (job, retry) = attempt();
             }
         })
     }

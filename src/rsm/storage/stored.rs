@@ -7,9 +7,13 @@ use bytes::Bytes;
 use labrpc::{Time, Tuning, lock};
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 /// The log is in memory, so it exceeds the size of a snapshot by at most this many bytes.
 const EXTRA_LOG: u64 = 48 << 20;
+/// The shortest and the longest pause of a [`Retry`].
+const FIRST_RETRY: Duration = Duration::from_secs(1);
+const LAST_RETRY: Duration = Duration::from_secs(10);
 
 /// A durable checkpoint, with its engine. The engine keeps the rows while this value exists.
 pub(crate) struct Stored {
@@ -37,9 +41,29 @@ pub(super) struct UnsavedChanges {
     pub base: ReadView,
     pub batch: Arc<Batch>,
     pub bytes: u64,
-    /// Another attempt is due when the disk has more than this room, or at this time: a sweep makes
-    /// room that the disk does not show.
-    pub retry: (u64, Time),
+    /// Another attempt is due when the disk has more than this room.
+    pub room: u64,
+    pub retry: Retry,
+}
+
+/// When a commit is tried again although the disk shows no more room. A sweep makes room that the
+/// disk does not show, and another program may have taken the room only for a moment.
+#[derive(Clone, Copy)]
+pub(super) struct Retry {
+    pub at: Time,
+    pause: Duration,
+}
+
+impl Retry {
+    pub const NEVER: Retry = Retry { at: Time::NEVER, pause: Duration::ZERO };
+
+    /// For an attempt that begins now. Each one writes much, so the pause grows while nothing but
+    /// the time causes them.
+    pub fn after(last: Option<Retry>, now: Time) -> Retry {
+        let last = last.filter(|it| now >= it.at);
+        let pause = last.map_or(FIRST_RETRY, |it| (2 * it.pause).min(LAST_RETRY));
+        Retry { at: now + pause, pause }
+    }
 }
 
 impl Stored {
@@ -66,8 +90,8 @@ impl Stored {
 
     /// Whether this checkpoint is not saved, and another one might be with this room.
     pub fn is_worth_retrying(&self, room: impl FnOnce() -> u64, now: Time) -> bool {
-        match self.unsaved.as_ref().map(|it| it.retry) {
-            Some((before, at)) => now >= at || room() > before,
+        match &self.unsaved {
+            Some(it) => now >= it.retry.at || room() > it.room,
             None => !self.is_saved && self.snapshot_bytes() <= room(),
         }
     }
@@ -136,4 +160,13 @@ impl Stored {
         let rows = |table, key| self.view.rows(table, key);
         lock(&self.encoder).tune(tuning).read_with_head((offset, length), head, rows)
     }
+}
+
+#[test]
+fn retries_slow_down_until_something_else_causes_an_attempt() {
+    let next = |last: &Retry| Some(Retry::after(Some(*last), last.at));
+    let retries = std::iter::successors(Some(Retry::after(None, Time::ZERO)), next);
+    let retries = Vec::from_iter(retries.take(6));
+    assert_eq!(Vec::from_iter(retries.iter().map(|it| it.pause.as_secs())), [1, 2, 4, 8, 10, 10]);
+    assert_eq!(Retry::after(Some(retries[5]), retries[4].at).pause, FIRST_RETRY);
 }
