@@ -128,6 +128,10 @@ const KEPT: &[(&str, Proof)] = &[
         "join-overtakes-a-replacement",
         Proof::Order("`cluster replace S7 (by S8)` succeeds", "group 2 adopts configuration 2"),
     ),
+    ("full-learner-beside-a-full-voter", Proof::Order("PHASE endure", "PHASE restart")),
+    ("refused-copy-on-a-full-disk", Proof::Order("is nearly full", "REFUSES to start: the disk")),
+    ("small-rounds-move-many-keys", Proof::Order("PHASE converge", "is no longer a home")),
+    ("more-writers-than-sessions-at-a-slow-leader", Proof::Order("each sync of", "PHASE restart")),
     ("locking-read-loses-its-session", Proof::Order("evicts client session", "returns: ok")),
     (
         "restore-evicts-its-own-sessions",

@@ -256,7 +256,13 @@ impl PlanRunner {
         self.begin_lasting_fault(fault, faulty);
         if has_clients {
             let large = self.free_space_on_full_disks().filter(|_| fault == LastingFault::FullDisk);
+            // At a slow leader, further writers would evict each other's sessions without end.
+            let everyone = all.clients.clone();
+            if with_leader && matches!(fault, LastingFault::SlowDisk(_)) {
+                all.clients.truncate(self.plan.knobs.max_sessions as usize);
+            }
             self.assign_probes(all, large);
+            all.clients = everyone;
             if fault == LastingFault::FullDisk {
                 self.keep_full(faulty).await;
             }

@@ -10,17 +10,22 @@ use super::monitor::RingMonitor;
 use crate::execution::{Cause, ClientNode, PlanRunner, Stop};
 use crate::monitor::{Monitored, ProtocolMonitor};
 use futures::future::BoxFuture;
-use labrpc::sim::SimCommand;
+use labrpc::sim::{SimCommand, SimDuration};
 use labrpc::{Env, NodeId, settings};
 use sim_model::escaped;
 use sim_model::plan::KvOp;
 use sim_oracle::ring::{RingStates, find_divergence, find_misplaced_key};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// The interval at which the final phase compares the servers.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// The time that a server may take for a round of handoff or anti-entropy.
+const ROUND: Duration = Duration::from_millis(250);
+/// What the version of a value adds to its size.
+const DOT_BYTES: usize = 16;
 
 impl PlanRunner {
     pub(super) async fn final_phase_of_ring(&mut self, ring: Arc<RingRun>) -> Result<(), Stop> {
@@ -79,8 +84,21 @@ impl PlanRunner {
         find_divergence(&states).map_or(Ok(states), Err)
     }
 
+    /// The time in which the plan's `round_bytes` lets a server send the data of the ring once.
+    fn time_for_rounds(&self, ring: &RingRun) -> Duration {
+        let states = self.all().iter().filter_map(|node| Some(ring.probes.get(&self.lab, node)?()));
+        let objects = states.flat_map(|state| state.keys).map(|(key, it)| {
+            let bytes = key.len() + it.values.iter().map(|it| it.len() + DOT_BYTES).sum::<usize>();
+            (key, bytes as u32)
+        });
+        let round_bytes = self.plan.knobs.ring.round_bytes;
+        // A round sends at least one object.
+        let bytes = BTreeMap::from_iter(objects).into_values().map(|it| it.min(round_bytes));
+        ROUND * (bytes.sum::<u32>() / round_bytes)
+    }
+
     pub(super) async fn expect_ring_convergence(&mut self, ring: &RingRun) -> Result<(), Stop> {
-        let timeout = self.plan.final_phase.within;
+        let timeout = SimDuration(self.plan.final_phase.within.0 + self.time_for_rounds(ring));
         let deadline = self.lab.now() + timeout.0;
         let states = loop {
             self.lab.sleep(POLL_INTERVAL).await;
