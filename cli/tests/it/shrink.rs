@@ -109,7 +109,7 @@ fn healing_steps_are_kept_if_a_control_run_cannot_judge_fairness() {
 fn a_minimal_liveness_counterexample_passes_without_the_bug() {
     let suite = shardlab::suites::raft();
     let plan = find_failing_plan(&suite, "backtrack-stuck", "progress");
-    let mut runner = Runner::new(&suite.system, &plan, options(2, 200)).expect("the plan fails");
+    let mut runner = Runner::new(&suite.system, &plan, options(2, 80)).expect("the plan fails");
     assert_eq!(runner.guard(), FairnessGuard::ControlRun);
     let least = shrink(&plan, &mut runner);
     assert!(Size::of(&least).entries() < Size::of(&plan).entries() / 2, "{}", Size::of(&least));

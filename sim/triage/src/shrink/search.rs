@@ -68,11 +68,13 @@ impl Search<'_> {
         }
         self.operators(guard);
         self.lock_delays();
+        // The clients are few, and without them all later runs are cheaper.
+        self.list(List::Clients);
         if guard.allows_fault_removal(&self.plan) {
             self.list(List::Faults);
             self.list(List::Reactions);
         }
-        for list in [List::Clients, List::Ops, List::TxnParts, List::PipelineSteps, List::Clocks] {
+        for list in [List::Ops, List::TxnParts, List::PipelineSteps, List::Clocks] {
             self.list(list);
         }
         self.script(is_free);
