@@ -22,7 +22,8 @@ pub fn describe_curve(name: &'static str, measured: MeasuredCurve, timeline: &Ti
     let certain_from = points.iter().map(|point| point.event).find(|it| Some(*it) > last_chance);
     let rise = match &jump {
         Some([before, after]) => format!(
-            "At e{}, the share of failing futures jumps from {} % to {} % ({} futures each).",
+            "At e{}, the share of failing futures jumps from {} % to {} % (a second \
+             sample of {} futures each).",
             after.event,
             percent(before),
             percent(after),
