@@ -64,6 +64,7 @@ mod env;
 mod event;
 mod event_display;
 mod id;
+pub mod inspection;
 mod locks;
 mod message;
 #[cfg(feature = "net")]

@@ -83,6 +83,11 @@ pub struct Replica<M: StateMachine> {
 }
 
 impl<M: StateMachine> Replica<M> {
+    /// The replicated state by its parts, for people.
+    pub(super) fn parts(&self) -> [(&'static str, &dyn std::fmt::Debug); 2] {
+        [("machine", &self.machine), ("sessions", &self.sessions)]
+    }
+
     /// The state before the first log entry.
     pub fn new(config: ServiceConfig, settings: M::Settings) -> Replica<M> {
         let machine = M::new(&settings);

@@ -236,6 +236,7 @@ impl<M: StateMachine> Driver<M> {
     /// Makes all progress that is possible now. Completes only if the server must stop, with the
     /// reason.
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<StopReason> {
+        self.replica.parts().into_iter().for_each(|(name, it)| self.env.show_state(name, it));
         loop {
             let mut progress = self.accept_requests(context);
             progress |= self.poll_proposals(context);

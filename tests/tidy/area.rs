@@ -84,7 +84,7 @@ const AREAS: &[Area] = &[
         ..INSIDE
     },
     Area {
-        places: &["labrpc/src/env.rs", "labrpc/src/pending_call.rs"],
+        places: &["labrpc/src/env.rs", "labrpc/src/inspection.rs", "labrpc/src/pending_call.rs"],
         may_name: &["labgob", "labrpc", "labrpc::net", "labrpc::sim", "futures"],
         ..INSIDE
     },

@@ -60,7 +60,8 @@ impl GoProcess {
         name: String,
         observer: ServiceObserver,
     ) -> Arc<Self> {
-        let probes = GuestProbes::new(observer.clone(), move |it| part.checkout.path_of(it));
+        let probes =
+            GuestProbes::new(observer.clone(), move |it| part.checkout.path_of(it)).showing_state();
         let (input, state, requests) = Default::default();
         Arc::new(GoProcess { part, env, input, probes, observer, name, state, requests })
     }
@@ -167,7 +168,8 @@ impl CommonFrames {
             }
             (STATE, &[term, leads]) => process.update_state(Term(term), leads == 1)?,
             (MISUSE, []) => return Err(process.failure(LAB_INTERFACE, &text())),
-            (STUCK, []) => return Err(process.failure(DEADLOCK, &text())),
+            // The guest must live on, so that the report can show its goroutines.
+            (STUCK, []) => process.violate(DEADLOCK, &text()),
             (REMARK, []) => note(&process.part.checkout.with_paths(&text())),
             (OVERTAKE, []) => {
                 let change = format!("another goroutine overtakes one {}", text());

@@ -18,7 +18,7 @@ const MISTAKES: &[[&str; 4]] = &[
     ["submit-trusts-index", "4a-two-leaders", "submit-result", ""],
     ["submit-ignores-term", "4a-minority-waits", "availability", "still waits"],
     ["submit-gives-up", "4a-minority-waits", "submit-result", "they must wait"],
-    ["result-without-buffer", "4a-swarm", "deadlock", "here:\n  chan send in reader (go/"],
+    ["result-without-buffer", "4a-swarm", "deadlock", "RSM.reader (go/kvraft1/rsm/rsm.go:"],
     ["get-from-own-state", "4b-stale-leader", "linearizability", ""],
     ["wrong-leader-is-certain", "4b-retry-before-commit", "error-justified", ""],
     ["put-never-sent", "4b-unreliable", "error-justified", "none had an effect"],

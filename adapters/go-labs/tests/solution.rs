@@ -17,7 +17,7 @@ const MISTAKES: &[[&str; 4]] = &[
     ["misspelled-method", "3a-initial-election", "lab-interface", "`Raft.requestVote`"],
     ["busy-wait", "3a-initial-election", "endless-loop", "Raft.applier"],
     ["heartbeat-keeps-timer", "3a-initial-election", "message-count", "the term changed"],
-    ["return-without-unlock", "3a-many-elections", "deadlock", "since RequestVote took it (go/"],
+    ["return-without-unlock", "3a-many-elections", "deadlock", "taken at go/raft1/election.go"],
     ["votes-twice", "3a-two-candidates", "election-safety", ""],
     ["late-votes-count", "3a-vote-of-old-term", "election-safety", ""],
     ["old-vote-kept", "3a-vote-of-old-term", "election-safety", ""],
@@ -35,7 +35,7 @@ const MISTAKES: &[[&str; 4]] = &[
     ["start-not-persisted", "3c-persist-3", "committed-immutable", ""],
     ["entries-not-persisted", "3c-only-copy", "committed-immutable", ""],
     ["vote-not-persisted", "3c-second-candidate", "election-safety", ""],
-    ["apply-under-lock", "3d-snapshot-basic", "deadlock", "chan send in applier"],
+    ["apply-under-lock", "3d-snapshot-basic", "deadlock", "channel, while it holds the lock"],
     ["log-never-trimmed", "3d-snapshot-install", "disk-size", ""],
     ["snapshot-not-read", "3d-snapshot-init", "apply-order", ""],
     ["installs-old-snapshot", "3d-overtaken-snapshot", "panic", ""],
@@ -76,12 +76,11 @@ fn each_mistake_is_found_replayed_and_shrunk() {
         let mut runs = plans.map(|plan| (run(&plan), plan));
         let found = runs.find(|(it, _)| it.violation().is_some_and(|it| it.check == *check));
         let (report, plan) = found.expect(bug);
-        assert!(report.violation().unwrap().detail.contains(detail), "{:?}", report.violation());
-        assert_eq!(
-            run_plan(&suite.system, &plan, Record::Everything).digest,
-            report.digest,
-            "{bug}"
-        );
+        let recorded = run_plan(&suite.system, &plan, Record::Everything);
+        let blocked = sim::timeline::threads::blocked(&recorded.timeline());
+        let text = report.violation().unwrap().detail.clone() + &blocked.concat();
+        assert!(text.contains(detail), "{bug}: {text}");
+        assert_eq!(recorded.digest, report.digest, "{bug}");
 
         let hang_after = Duration::from_secs(900);
         let options = Options { jobs: 1, budget: 8, time: None, hang_after, quiet: true };

@@ -126,6 +126,10 @@ impl RuntimeDriver {
         let mut last = start;
         let mut timer = self.machine.env.sleep_until(start);
         poll_fn(move |context| {
+            // A step of the runtime would not show where its tasks wait.
+            if labrpc::sim::is_inspected() {
+                return Poll::Pending;
+            }
             let RuntimeDriver { runtime, machine, os } = &self;
             let runtime = runtime.as_ref().expect("only the drop takes it");
             loop {

@@ -198,11 +198,12 @@ fn two_locks_in_opposite_orders_end_in_a_deadlock_that_names_both() {
         return;
     };
     let report = shell(home.path(), "\"$0\" run 4C --go go --max-failures 1 --no-save", 1);
-    for part in
-        ["VIOLATED  deadlock", "here:\n    sync.Mutex.Lock in Raft (", "since reader took it"]
-    {
-        assert!(report.contains(part), "{report}");
+    let words = Vec::from_iter(report.split_whitespace()).join(" ");
+    for function in ["RSM.Raft (go/kvraft1/rsm/rsm.go:", "RSM.reader (go/kvraft1/rsm/rsm.go:"] {
+        assert!(words.contains("VIOLATED deadlock") && words.contains(function), "{report}");
     }
+    assert_eq!(words.matches("while it holds the lock from go/kvraft1/").count(), 2, "{report}");
+    assert!(words.contains("which waits while it holds a lock"), "{report}");
 }
 
 #[test]

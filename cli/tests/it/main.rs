@@ -16,6 +16,7 @@ mod go_faults;
 mod go_labs;
 mod go_mapreduce;
 mod go_servers;
+mod inspection;
 mod installation;
 mod planted_store;
 #[cfg(feature = "zoo")]

@@ -351,7 +351,7 @@ fn a_page_lists_blocked_tasks_and_the_command_that_inspects_the_selected_event()
     assert_eq!(browser.run(blocked, &[lines]), json!(["Blocked at the end", lines]));
     assert_eq!(browser.run(blocked, &[""]), json!([]));
 
-    let commands = "viewer.commands = [['Inspect', 'shardlab inspect x']];
+    let commands = "viewer.commands = [['Inspect', 'shardlab debug x']];
         showStory(viewer);
         return [[4, 0], [9, 0], [9, 1]].map(([e, run]) => {
           viewer.select(e, viewer.runs[run]);
@@ -359,7 +359,7 @@ fn a_page_lists_blocked_tasks_and_the_command_that_inspects_the_selected_event()
         });";
     assert_eq!(
         browser.run(commands, &[]),
-        json!(["shardlab inspect x --at e5", "shardlab inspect x --at e10", null])
+        json!(["shardlab debug x --at e5", "shardlab debug x --at e10", null])
     );
     assert_eq!(browser.errors(), Vec::<Value>::new());
 }

@@ -5,6 +5,7 @@
 
 use super::disk::{DiskVersion, SimDisk};
 use super::env::SimEnv;
+use super::inspection::{completes_step, endless_disk_wait};
 use crate::blocking::{BlockingBackend, BlockingFile};
 use crate::disk_op::{DiskError, DiskOp};
 use bytes::Bytes;
@@ -16,7 +17,7 @@ impl SimEnv {
         self.sleep_until(self.now() + delay).await;
         let outcome = job();
         let is_running = self.shared.lock().is_running(self.boot_id);
-        if is_running { outcome } else { std::future::pending().await }
+        if is_running { outcome } else { endless_disk_wait().await }
     }
 
     /// Call this before each read of a file, which it fails with the chance `read_error`.
@@ -41,7 +42,7 @@ impl SimBlockingDisk {
         read: impl FnOnce(&SimDisk) -> Result<T, DiskError>,
     ) -> Result<T, DiskError> {
         let (world, boot_id) = (self.0.shared.lock_without_time(), self.0.boot_id);
-        if !world.is_running(boot_id) {
+        if !world.is_running(boot_id) && !completes_step(&world, boot_id) {
             return Err(DiskError::Failed(file.into()));
         }
         read(&world.nodes[world.disk_slot(boot_id.node)].disk)

@@ -2,7 +2,6 @@
 //! or inside a timer callback.
 
 use super::env::SimEnv;
-use super::probe::Activity;
 use super::tasks;
 use super::world::{Deferred, SharedWorld};
 use crate::env::Env;
@@ -67,5 +66,5 @@ fn start(node: NodeId, shared: &Arc<SharedWorld>, handle: &Handle) {
     shared.probe.boots.lock().push((machine.id(), env.clone()));
     // The task also calls `boot_fn`, so a panic before the first await is caught as well.
     let boot = async move { boot_fn(env).await };
-    tasks::spawn(shared, &machine, Some(Activity::task(node, None)), Box::pin(boot));
+    tasks::spawn_in_boot(shared, &machine, (boot_id, None), Box::pin(boot));
 }

@@ -14,6 +14,10 @@
 #[path = "disk_view.rs"]
 mod view;
 
+#[path = "disk_losses.rs"]
+mod losses;
+
+pub use losses::FileLoss;
 pub use view::DiskView;
 
 use super::directories::Directories;

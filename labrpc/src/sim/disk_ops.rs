@@ -3,11 +3,14 @@
 use super::conditions::DiskConditions;
 use super::disk::{SimDisk, SyncPoint};
 use super::hash_rng::HashRng;
+use super::inspection::{completes_step, waits_for};
 use super::node::{Node, store_waker};
 use super::observe::{DiskAct, Effect, Observed};
 use super::paths::is_directory;
+use super::probe::IS_TRACED;
 use super::world::{BootId, Scheduled, World};
 use crate::disk_op::{DiskError, DiskOp};
+use crate::inspection::Blockage;
 use crate::{NodeId, Tuning, settings};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
@@ -44,6 +47,17 @@ fn effect(op: &DiskOp<'_>) -> Effect {
         DiskOp::Sync { file } if is_directory(file) => Effect::SyncDir,
         DiskOp::Sync { .. } => Effect::Sync,
         DiskOp::SyncDir => Effect::SyncDir,
+    }
+}
+
+/// What an operation does to its file.
+fn verb(op: &DiskOp<'_>) -> &'static str {
+    match op {
+        DiskOp::Append { .. } | DiskOp::WriteAt { .. } => "write",
+        DiskOp::Truncate { .. } => "truncate",
+        DiskOp::Rename { .. } => "rename",
+        DiskOp::Remove { .. } => "remove",
+        DiskOp::Sync { .. } | DiskOp::SyncDir => "sync",
     }
 }
 
@@ -116,7 +130,7 @@ impl World {
     /// Executes a blocking operation at once. It fails if the node crashes before it returns.
     pub fn disk_execute(&mut self, boot_id: BootId, op: &DiskOp<'_>) -> Result<(), DiskError> {
         let crashed = || Err(DiskError::Failed(op.file().into()));
-        if !self.before_effect(boot_id, effect(op), op.file()) {
+        if !self.before_effect(boot_id, effect(op), op.file()) && !completes_step(self, boot_id) {
             return crashed();
         }
         let node = &mut self.nodes[boot_id.node.slot()];
@@ -128,7 +142,8 @@ impl World {
             _ => None,
         };
         let outcome = self.perform(boot_id, op, point, nth);
-        if self.after_effect(boot_id, effect(op), op.file()) { outcome } else { crashed() }
+        let is_running = self.after_effect(boot_id, effect(op), op.file());
+        if is_running || completes_step(self, boot_id) { outcome } else { crashed() }
     }
 
     /// How long a blocking job waits for the disk: as long as a sync that is issued now.
@@ -172,7 +187,7 @@ impl World {
         context: &Context<'_>,
     ) -> Poll<Result<(), DiskError>> {
         if !self.is_running(boot_id) {
-            return Poll::Pending;
+            return waits_for(Blockage::Outside, || "the disk".into());
         }
         let flights = &mut self.nodes[boot_id.node.slot()].disk_in_flight;
         let Some(flight) = flights.iter_mut().find(|flight| flight.nth == nth) else {
@@ -273,6 +288,9 @@ impl World {
                 Ok((DiskAct::SyncDir, 0))
             }
         };
+        if let Err(error) = &outcome {
+            self.disk_failure = Some((verb(op), error.clone()));
+        }
         let (act, bytes) = *outcome.as_ref().unwrap_or(&(DiskAct::Fail, 0));
         self.counters.disk_ops += 1;
         self.record_inline(&Observed::Disk { node: boot_id.node, act, file: op.file(), bytes });
@@ -298,6 +316,7 @@ impl World {
         let fails =
             HashRng::new(self.outcome_seed ^ 0xd15c, [node.0.into(), *nth, 4]).chance(chance);
         if fails {
+            self.disk_failure = Some(("read", DiskError::Failed(file.into())));
             self.record(&Observed::Disk { node, act: DiskAct::Fail, file, bytes: 0 });
         }
         fails
@@ -328,10 +347,12 @@ impl World {
         let node = &mut self.nodes[boot_id.node.slot()];
         let Node { disk, disk_conditions, disk_ops, .. } = node;
         disk.tears_early = settings::WRITES_TEAR_EARLY.get(&self.tuning) == Some(1);
+        let before = if IS_TRACED.get() { disk.unsynced_files() } else { Vec::new() };
         disk.fail_power(disk_conditions.keep, disk_conditions.tear, || {
             *disk_ops += 1;
             HashRng::new(seed ^ 0xd15c, [boot_id.node.0.into(), *disk_ops, 3])
         });
+        self.losses = disk.losses(before);
     }
 }
 

@@ -1,10 +1,10 @@
 //! Reading a simulated disk without changing it.
 
-use super::{DiskVersion, SimDisk};
+use super::{DiskVersion, Image, SimDisk};
 use crate::disk_op::DiskError;
 use crate::persister::Directory;
 use crate::sim::file_content::FileContent;
-use crate::sim::file_names::FileNames;
+use crate::sim::file_names::{FileNames, Name};
 use std::borrow::Cow;
 use std::sync::Arc;
 
@@ -37,6 +37,14 @@ impl<'a> DiskView<'a> {
     /// The length of a file as the node itself sees it.
     pub(crate) fn current_len(&self, file: &str) -> Result<u64, DiskError> {
         self.disk.size(file)
+    }
+
+    /// A disk on which these files are durable.
+    pub(crate) fn copy(&self) -> SimDisk {
+        let file = |(name, _): &(Name, u32)| Some((name.clone(), self.file(name)?.into_owned()));
+        let mut copy = SimDisk::default();
+        copy.restore(&Image(self.names().0.iter().filter_map(file).collect()));
+        copy
     }
 
     fn file(&self, name: &str) -> Option<Cow<'a, FileContent>> {

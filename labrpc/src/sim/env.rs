@@ -5,6 +5,7 @@
 //! operations in `Drop` while the tasks of a crashed boot are dropped.
 
 use super::disk_ops::Issued;
+use super::inspection::{endless_disk_wait, waits_for};
 use super::observe::{Effect, Observed};
 use super::probe::Activity;
 use super::tasks;
@@ -12,6 +13,7 @@ use super::world::{BootId, SharedWorld, World};
 use crate::disk_op::{DiskError, DiskOp};
 use crate::event::{Event, SourceLine};
 use crate::id::NodeId;
+use crate::inspection::Blockage;
 use crate::message::{CallError, Direction, Kind, OneWayMessage, Request};
 use crate::rng::Rng;
 use crate::time::Time;
@@ -71,8 +73,8 @@ impl SimEnv {
     pub fn spawn(&self, task: BoxFuture<'static, ()>) {
         let is_running = self.shared.lock().is_running(self.boot_id);
         if is_running {
-            let activity = Activity::task(self.boot_id.node, Some(Location::caller()));
-            tasks::spawn(&self.shared, &self.machine, Some(activity), task);
+            let origin = (self.boot_id, Some(Location::caller()));
+            tasks::spawn_in_boot(&self.shared, &self.machine, origin, task);
         }
     }
 
@@ -127,7 +129,7 @@ impl SimEnv {
     pub fn poll_recv(&self, context: &mut Context<'_>) -> Poll<OneWayMessage> {
         let mut world = self.shared.lock_without_time();
         if !world.is_running(self.boot_id) {
-            return Poll::Pending;
+            return waits_for(Blockage::Outside, || "a message".into());
         }
         let node = &mut world.nodes[self.boot_id.node.slot()];
         if let Some(taken) = node.inbox.pop() {
@@ -144,7 +146,7 @@ impl SimEnv {
     pub fn poll_accept(&self, context: &mut Context<'_>) -> Poll<Request> {
         let mut world = self.shared.lock_without_time();
         if !world.is_running(self.boot_id) {
-            return Poll::Pending;
+            return waits_for(Blockage::Outside, || "a request".into());
         }
         let node = &mut world.nodes[self.boot_id.node.slot()];
         match node.requests.pop() {
@@ -170,7 +172,7 @@ impl SimEnv {
         let call = world.nodes[self.boot_id.node.slot()].calls.open(self.boot_id.boot);
         world.transmit(self.boot_id.node, to, kind, Direction::Request, call, body);
         world.after_effect(self.boot_id, Effect::Call, kind.name());
-        Some(OpenCall { env: self, call, deadline, slot: None })
+        Some(OpenCall { env: self, call, to, deadline, slot: None })
     }
 
     pub fn sleep_until(self: &Arc<Self>, until: Time) -> SimSleep {
@@ -219,7 +221,7 @@ impl SimEnv {
         let issued = self.shared.lock().disk_issue(self.boot_id, op);
         match issued {
             Issued::Done(outcome) => outcome,
-            Issued::Never => std::future::pending().await,
+            Issued::Never => endless_disk_wait().await,
             Issued::Waiting(nth) => {
                 poll_fn(|context| {
                     self.shared.lock_without_time().disk_poll(self.boot_id, nth, context)
@@ -240,7 +242,7 @@ impl SimEnv {
         };
         match outcome {
             Some(outcome) => outcome,
-            None => std::future::pending().await,
+            None => endless_disk_wait().await,
         }
     }
 }
@@ -258,6 +260,7 @@ impl World {
 pub(crate) struct OpenCall<'a> {
     env: &'a SimEnv,
     call: u64,
+    to: NodeId,
     pub deadline: Time,
     slot: Option<usize>,
 }
@@ -276,7 +279,7 @@ impl Future for OpenCall<'_> {
         let boot_id = self.env.boot_id;
         let mut world = self.env.shared.lock();
         if !world.is_running(boot_id) {
-            return Poll::Pending;
+            return waits_for(Blockage::Reply, || format!("a reply from {}", self.to));
         }
         let now = world.now;
         let node = &mut world.nodes[boot_id.node.slot()];
@@ -330,7 +333,10 @@ impl Future for SimSleep {
         let mut world = sleep.env.shared.lock();
         let boot_id = sleep.env.boot_id;
         if !world.is_running(boot_id) {
-            return Poll::Pending;
+            return match sleep.until {
+                Time::NEVER => Poll::Pending,
+                _ => waits_for(Blockage::Outside, || "a timer".into()),
+            };
         }
         let now = world.now;
         let node = &mut world.nodes[boot_id.node.slot()];

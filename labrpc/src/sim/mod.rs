@@ -27,6 +27,7 @@ mod blocking;
 mod clock;
 mod conditions;
 mod control;
+mod crash_points;
 mod deferred;
 mod digest;
 mod directories;
@@ -40,6 +41,7 @@ mod fork;
 mod hash_rng;
 mod identity;
 mod inode;
+mod inspection;
 mod limits;
 mod madsim_timer;
 mod net;
@@ -51,6 +53,7 @@ pub mod paths;
 mod probe;
 mod queue;
 mod rule;
+mod task_stacks;
 mod tasks;
 mod traffic;
 mod view;
@@ -61,11 +64,14 @@ pub(crate) use blocking::SimBlockingDisk;
 pub use clock::TRUE_RATE;
 pub use conditions::{DiskConditions, LatencyTail, NetConditions};
 pub use digest::Digest;
-pub use disk::{DiskVersion, DiskView};
+pub use disk::{DiskVersion, DiskView, FileLoss};
 pub use duration::{DurationRange, SimDuration};
 pub(crate) use env::{OpenCall, SimEnv, SimSleep};
 pub use fork::{Fork, ForkChoice};
 pub use identity::REFUSED_BY_PEER;
+pub use inspection::{
+    InspectedThreads, Inspection, is_inspected, is_paused, show_field, show_threads,
+};
 pub use limits::{Counters, Ending, RunLimits};
 pub use node::BootFn;
 pub use observe::{
@@ -220,6 +226,10 @@ async fn finish(
     machine: &madsim::runtime::NodeHandle,
     outcome: Result<(), Ending>,
 ) -> Finished<()> {
+    shared.lock().end(Ending::Observer);
+    if let Some(inspection) = inspection::inspect(shared) {
+        shared.lock().hook_mut().inspected(inspection);
+    }
     let (machines, gone) = {
         let mut world = shared.lock();
         world.shut_down()
@@ -322,7 +332,8 @@ impl SimHandle {
         tasks::spawn(&self.env.shared, &self.env.machine, Some(activity), Box::pin(task));
     }
 
-    /// Keeps track of the [`Activity`] from now on, which takes a little time at each poll.
+    /// Keeps track of the [`Activity`] from now on, which takes a little time at each poll. An
+    /// [`Inspection`] finds only the tasks that start after this call.
     pub fn trace_activity(&self) {
         probe::IS_TRACED.set(true);
     }

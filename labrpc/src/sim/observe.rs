@@ -478,6 +478,14 @@ pub trait Observer: Any + Send {
 
     /// Handles a [remark](super::SimHandle::remark_from) of a node.
     fn remarked(&mut self, _stamp: EventTime, _node: NodeId, _remark: &dyn std::any::Any) {}
+
+    /// The run ends. Returns whether its nodes are to be [inspected](Observer::inspected).
+    fn wants_inspection(&mut self) -> Option<super::InspectedThreads> {
+        None
+    }
+
+    /// Handles what the nodes have shown after the end of the run.
+    fn inspected(&mut self, _inspection: super::Inspection) {}
 }
 
 /// An observer that ignores all events.

@@ -3,6 +3,7 @@
 //! Code that never returns cannot report anything. So the run leaves these facts here beforehand.
 //! They do not influence the run. The probe is also how code without an [`Env`] finds its run.
 
+use super::inspection::{INSPECTED, Inspector};
 use super::observe::Observer;
 use super::output::PrintedLines;
 use super::traffic::TrafficSamples;
@@ -89,6 +90,7 @@ pub(crate) fn current_env() -> Option<Env> {
 pub struct RunProbe {
     pub(super) world: OnceLock<Weak<SharedWorld>>,
     pub(super) output: PrintedLines,
+    pub(super) inspector: Inspector,
     /// Each boot, in the order of madsim's nodes.
     pub(super) boots: Mutex<Vec<(madsim::task::NodeId, Env)>>,
     pub(super) traffic: Mutex<TrafficSamples>,
@@ -187,5 +189,6 @@ impl Drop for ProbeInUse {
         self.0.boots.lock().clear();
         CURRENT.set(None);
         IS_TRACED.set(false);
+        INSPECTED.set(None);
     }
 }

@@ -1,8 +1,10 @@
 //! Spawns the tasks of a run, and tells the run's probe about each of their polls.
 
+use super::inspection::registered;
 use super::panic_guard::end_run_on_panic;
 use super::probe::{Activity, IS_TRACED, within};
-use super::world::SharedWorld;
+use super::world::{BootId, SharedWorld};
+use crate::event::SourceLine;
 use futures::future::BoxFuture;
 use madsim::runtime::NodeHandle;
 use std::future::poll_fn;
@@ -53,6 +55,18 @@ impl Drop for SpawnedTask {
             within(|| Activity::function(task.node, "drop"), || drop(code));
         }
     }
+}
+
+/// Spawns a task that ends with its boot.
+pub(crate) fn spawn_in_boot(
+    shared: &Arc<SharedWorld>,
+    machine: &NodeHandle,
+    (boot_id, source): (BootId, Option<SourceLine>),
+    code: BoxFuture<'static, ()>,
+) {
+    let activity = Activity::task(boot_id.node, source);
+    let code = if IS_TRACED.get() { registered(shared, (boot_id, activity), code) } else { code };
+    spawn(shared, machine, Some(activity), code);
 }
 
 /// Spawns a task. A task without an activity belongs to the simulator: see [`end_run_on_panic`].

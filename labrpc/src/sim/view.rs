@@ -1,11 +1,12 @@
 //! What an observer and the driver of a run can read of the world.
 
-use super::disk::{DiskVersion, DiskView};
+use super::disk::{DiskVersion, DiskView, FileLoss};
 use super::limits::Counters;
 use super::node::{Node, NodeState};
 use super::observe::CrashPoint;
 use super::rule::NodeSet;
 use super::world::World;
+use crate::disk_op::DiskError;
 use crate::event::SourceLine;
 use crate::id::NodeId;
 use crate::time::Time;
@@ -23,6 +24,17 @@ impl View<'_> {
     /// sending of one-way messages and replies.
     pub fn source(&self) -> Option<SourceLine> {
         self.0.source
+    }
+
+    /// The latest disk operation that has failed, as a verb such as `sync`, and its error.
+    pub fn disk_failure(&self) -> Option<&(&'static str, DiskError)> {
+        self.0.disk_failure.as_ref()
+    }
+
+    /// What the latest power failure has lost. Empty unless the run
+    /// [traces its activity](super::SimHandle::trace_activity).
+    pub fn losses(&self) -> &[FileLoss] {
+        &self.0.losses
     }
 
     /// The given version of a node's disk.

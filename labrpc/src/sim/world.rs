@@ -6,20 +6,20 @@
 //! commands before the operation that caused the event returns.
 
 use super::digest::Digest;
-use super::disk::Image;
+use super::disk::{FileLoss, Image};
 use super::fork::ForkState;
 use super::hash_rng::HashRng;
 use super::identity::{HostFiles, SecondProcess};
+use super::inspection;
 use super::limits::{Counters, Ending, RunLimits};
 use super::madsim_timer::Timer;
 use super::net::Network;
 use super::node::{Node, NodeState};
-use super::observe::{
-    CrashPoint, CrashTiming, Effect, EventTime, Observed, Observer, Packet, SimCommand,
-};
+use super::observe::{CrashPoint, EventTime, Observed, Observer, Packet, SimCommand};
 use super::probe::RunProbe;
 use super::queue::{EventQueue, Ticket};
 use super::view::View;
+use crate::disk_op::DiskError;
 use crate::event::SourceLine;
 use crate::id::NodeId;
 use crate::settings::FileSystem;
@@ -150,6 +150,9 @@ pub(crate) struct World {
     pub file_system: Option<FileSystem>,
     /// The line of code that causes the next event. It is not part of the digest.
     pub source: Option<SourceLine>,
+    /// See [`View::disk_failure`] and [`View::losses`]. Neither is part of the digest.
+    pub disk_failure: Option<(&'static str, DiskError)>,
+    pub losses: Vec<FileLoss>,
     /// Virtual time in nanoseconds since the start, updated when the world is locked.
     pub now: u64,
     pub timer: Timer,
@@ -199,6 +202,8 @@ impl World {
             tuning: Tuning::default(),
             file_system: None,
             source: None,
+            disk_failure: None,
+            losses: Vec::new(),
             now: 0,
             timer,
             nodes: Vec::new(),
@@ -248,62 +253,6 @@ impl World {
     pub fn is_running(&self, boot_id: BootId) -> bool {
         let node = &self.nodes[boot_id.node.slot()];
         node.boot == boot_id.boot && node.state != NodeState::Down && self.ended.is_none()
-    }
-
-    /// Called before an effect of a node. Returns `false` if the effect must not happen, because
-    /// the node is down or crashes here.
-    #[inline(always)]
-    pub fn before_effect(&mut self, boot_id: BootId, effect: Effect, on: &str) -> bool {
-        self.is_running(boot_id) && !self.crashes_at(CrashTiming::Before, boot_id, effect, on)
-    }
-
-    /// Called after an effect of a node. Returns `false` if the operation must not return, because
-    /// the node crashed.
-    #[inline(always)]
-    pub fn after_effect(&mut self, boot_id: BootId, effect: Effect, on: &str) -> bool {
-        self.run_commands();
-        !self.crashes_at(CrashTiming::After, boot_id, effect, on) && self.is_running(boot_id)
-    }
-
-    #[inline(always)]
-    fn crashes_at(&mut self, edge: CrashTiming, boot_id: BootId, effect: Effect, on: &str) -> bool {
-        let is_near =
-            |(point, _): &(CrashPoint, u32)| point.effect == effect && point.node == boot_id.node;
-        self.crash_points.iter().any(is_near) && self.check_crash_points(edge, boot_id, effect, on)
-    }
-
-    #[cold]
-    fn check_crash_points(
-        &mut self,
-        edge: CrashTiming,
-        boot_id: BootId,
-        effect: Effect,
-        on: &str,
-    ) -> bool {
-        let mut struck = None;
-        for (at, (point, seen)) in self.crash_points.iter_mut().enumerate() {
-            if point.node == boot_id.node
-                && point.effect == effect
-                && point.edge == edge
-                && on.starts_with(&point.on)
-            {
-                *seen += 1;
-                if *seen == point.nth && struck.is_none() {
-                    struck = Some(at);
-                }
-            }
-        }
-        let Some(at) = struck else { return false };
-        let (point, _) = self.crash_points.remove(at);
-        if self.take_reversal() {
-            return false;
-        }
-        self.crash(boot_id.node, point.power);
-        if let Some(pause) = point.back_after {
-            self.schedule(self.now.saturating_add(pause.nanos()), Scheduled::Restart(boot_id));
-        }
-        self.run_commands();
-        true
     }
 
     /// Adds an event to the digest and shows it to the observer.
@@ -548,26 +497,20 @@ impl World {
         BootId { node: id, boot }
     }
 
-    pub fn add_crash_point(&mut self, point: Option<CrashPoint>) {
-        match point {
-            Some(point) => self.crash_points.push((point, 0)),
-            None => self.crash_points.clear(),
-        }
-    }
-
     /// Ends the run.
     pub fn end(&mut self, ending: Ending) {
         if self.ended.is_none() {
             self.ended = Some(ending);
+            let threads = self.hook.as_mut().and_then(|hook| hook.wants_inspection());
+            threads.into_iter().for_each(|it| inspection::begin(self, it));
             if let Some(waiter) = self.end_waiter.take() {
                 waiter.wake();
             }
         }
     }
 
-    /// Stops all activity. Returns the values that must be dropped outside the lock.
+    /// Stops all activity after the end. Returns the values that must be dropped outside the lock.
     pub fn shut_down(&mut self) -> (Vec<NodeHandle>, Vec<Node>) {
-        self.end(Ending::Observer);
         self.queue.clear();
         self.without_timer.clear();
         self.commands.clear();

@@ -7,6 +7,7 @@
 //! * [`lines`]: the file format, and the merging of the files of several nodes;
 //! * [`protocol`]: what the events of `labrpc` change in the state of a server;
 //! * [`Causality`]: which event led to which; [`story()`]: the few events that explain a failure;
+//! * [`threads`]: where the nodes wait at the end;
 //! * [`page`]: one HTML file; [`text`]: columns for a terminal; [`export`]: Perfetto and ShiViz.
 //!
 //! The code refers to an event by its position in [`Timeline::events`]. People see its
@@ -25,11 +26,14 @@ pub mod lines;
 mod model;
 mod note;
 pub mod page;
+mod places;
 pub mod protocol;
+mod state;
 mod story;
 #[cfg(test)]
 mod tests;
 pub mod text;
+pub mod threads;
 
 pub use causality::{CausalPast, Causality};
 pub use explanation::{Counterfactual, Curve, CurvePoint, Explanation, Jump};
@@ -43,4 +47,4 @@ pub use calls::{ANSWERS_A_GET, IN_REPLY_TO};
 pub use excerpt::{Excerpt, shown_source};
 pub use lesson::choose_lesson;
 pub use note::SimulatorNote;
-pub use story::{DELAYED, FaultCounts, MALFORMED, Story, key_sentence};
+pub use story::{DELAYED, DISK_ERROR, FaultCounts, LOSES, MALFORMED, Story, key_sentence};

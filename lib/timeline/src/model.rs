@@ -1,5 +1,6 @@
 //! A timeline and its parts. `docs/reference/event-format.md` describes them as JSON.
 
+use labrpc::inspection::Thread;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -24,6 +25,8 @@ pub struct Timeline {
     pub is_checked: bool,
     /// The check that failed.
     pub violation: Option<FailedCheck>,
+    /// Where the nodes wait after the last event, if they were inspected. Files do not keep this.
+    pub threads: Vec<Thread>,
 }
 
 /// A server or a client.
@@ -225,8 +228,8 @@ impl Timeline {
     pub fn new(title: impl Into<String>) -> Timeline {
         let title = title.into();
         let lanes = vec![NodeLane::default()];
-        let events = Vec::new();
-        Timeline { title, lanes, events, skipped: 0, is_checked: false, violation: None }
+        let (events, threads) = Default::default();
+        Timeline { title, lanes, events, threads, skipped: 0, is_checked: false, violation: None }
     }
 
     /// The number of an event in its run, from 1.

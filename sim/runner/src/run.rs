@@ -66,6 +66,10 @@ fn run_and_report(
     record: Record,
     fork: Option<(RunFork, Option<ForkChoice>)>,
 ) -> RunReport {
+    let fork = match record {
+        Record::Inspected(event) => Some(ending_at(event, Box::new(inspected_event))),
+        _ => fork,
+    };
     let mut omitted = system.options().inapplicable_checks();
     omitted.retain(|check| !plan.disables(check));
     let mut restricted = plan.clone();
@@ -127,8 +131,20 @@ pub fn events_of_stopped_run(probe: &RunProbe) -> Option<(timeline::Timeline, Ti
 
 /// Like [`run_fork_here`], but ends the run at this event, and records it.
 pub fn record_here_until(system: &System, plan: &Plan, event: u64) -> RunReport {
-    let fork = RunFork { fork: Fork { after: event, ..Fork::default() }, redraws_plan: false };
-    run_and_report(system, plan, Record::Everything, Some((fork, Some(Box::new(|| None)))))
+    run_and_report(system, plan, Record::Everything, Some(ending_at(event, Box::new(|| None))))
+}
+
+/// A fork that changes nothing before the event. There, `end` must return `None`.
+fn ending_at(event: u64, end: ForkChoice) -> (RunFork, Option<ForkChoice>) {
+    (RunFork { fork: Fork { after: event, ..Fork::default() }, redraws_plan: false }, Some(end))
+}
+
+/// The code that causes an inspected event calls this. The manual names it as a breakpoint.
+#[inline(never)]
+fn inspected_event() -> Option<Fork> {
+    // Without an effect of its own, the function could be merged with another.
+    std::hint::black_box("inspected event");
+    None
 }
 
 /// `omitted` are the checks that do not apply to the system.

@@ -13,7 +13,7 @@ use crate::plan::Plan;
 use crate::runner::{Record, RunReport};
 use crate::scenario::Suite;
 use crate::shrink::{self, Size, runner_of_command};
-use sim_triage::saved::{FailureDirectory, PAGE_FILE, PLAN_FILE, SHRUNK_FILE};
+use sim_triage::saved::{FailureDirectory, PAGE_FILE, PLAN_FILE, SHRUNK_FILE, STACKS_FILE};
 use std::io;
 use std::path::Path;
 use std::time::Duration;
@@ -291,6 +291,13 @@ impl FailureStore<'_> {
         let by_seed = RunCommands::of_job(&program(), &Job::of(plan)).for_page(&timeline);
         let page = RunPage { commands: by_seed, ..RunPage::of(&timeline) };
         write(PAGE_FILE, page.to_html_with(excerpt_of(&timeline).as_ref()))?;
+        if !timeline.threads.is_empty() {
+            let of_node = |(lane, node): (usize, &timeline::NodeLane)| {
+                let stacks = joined(timeline::threads::stacks(&timeline, lane));
+                if stacks.is_empty() { stacks } else { format!("{}\n{stacks}\n", node.name) }
+            };
+            write(STACKS_FILE, timeline.lanes.iter().enumerate().map(of_node).collect())?;
+        }
         if crate::runner::missing_history(&suite.system, &report.history).is_none() {
             write("history.jsonl", report.history.to_lines())?;
         }

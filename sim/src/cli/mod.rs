@@ -12,6 +12,7 @@
 
 mod campaign_runs;
 mod compare;
+mod debug;
 mod default_suites;
 mod event_files;
 mod explain;
@@ -53,7 +54,7 @@ Exit codes:
   3  inconclusive, for example because a run hung or died, or because results are missing
   130  interrupted; after the first Ctrl-C, `run` and `hunt` still print their results
 `shrink` returns 0 if it wrote a plan that fails, and `zoo` if it detected every bug.
-`view` and `explain` return 0 if they wrote their result, even if the run itself fails.";
+`view`, `debug` and `explain` return 0 if they wrote their result, even if the run itself fails.";
 
 /// Test distributed systems by injecting faults in a deterministic simulator, across thousands of
 /// seeds.
@@ -76,6 +77,8 @@ enum LabCommand {
     Replay(replay::ReplayArgs),
     /// Save a run as an HTML page that shows its messages, state changes, faults and their causes.
     View(view::ViewArgs),
+    /// Stop a run at an event, and show the stacks, the state and the files of its nodes.
+    Debug(debug::DebugArgs),
     /// Find the point at which a failure became inevitable, and the messages and faults behind it.
     Explain(explain::ExplainArgs),
     /// Reduce a failing plan to a smaller one that fails in the same way.
@@ -94,8 +97,9 @@ enum LabCommand {
 
 /// The commands that use suites. Each needs the option that names a
 /// [guest](campaign::select_guest).
-pub const SUITE_COMMANDS: [&str; 10] =
-    ["list", "run", "hunt", "replay", "view", "explain", "shrink", "plan", "report", "zoo"];
+pub const SUITE_COMMANDS: [&str; 11] = [
+    "list", "run", "hunt", "replay", "view", "debug", "explain", "shrink", "plan", "report", "zoo",
+];
 
 /// Why a command could not run, as one line for the user.
 struct Usage(String);
@@ -150,6 +154,7 @@ pub fn execute(suites: &[Suite], matches: &ArgMatches) -> Option<ExitCode> {
         LabCommand::Hunt(args) => hunt::hunt(suites, args),
         LabCommand::Replay(args) => replay::replay(suites, &args),
         LabCommand::View(args) => view::view(suites, &args),
+        LabCommand::Debug(args) => debug::debug(suites, &args),
         LabCommand::Explain(args) => explain::explain(suites, &args),
         LabCommand::Shrink(args) => shrink::shrink(suites, &args),
         LabCommand::Plan(args) => replay::print_plan(suites, &args),

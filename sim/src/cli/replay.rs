@@ -84,7 +84,7 @@ enum Level {
     Json,
 }
 
-fn event_number(text: &str) -> Result<u64, &'static str> {
+pub(super) fn event_number(text: &str) -> Result<u64, &'static str> {
     text.strip_prefix('e').unwrap_or(text).parse().map_err(|_| "name an event, such as e4711")
 }
 

@@ -49,8 +49,7 @@ impl ReportStyle {
     ) -> String {
         match found {
             Finding::Violation(violation) if !self.last_events && !found.is_not_written() => {
-                let more =
-                    "add --last-events or --trace, or replace `replay` with `view` or `explain`";
+                let more = "add --last-events or --trace, or replace `replay` with `view`, `debug` or `explain`";
                 let end = [command("Replay", &commands.of("replay")), command("More", more)];
                 brief_text((job, violation), (run, self.needed), end.into())
             }
@@ -81,7 +80,8 @@ pub fn brief_text(
     after.extend(run.and_then(own_settings).into_iter().flatten());
     after.extend(end);
     let events = timeline.as_ref().map(|it| key_events(it, needed, before.len() + after.len()));
-    joined([before, events.unwrap_or_default(), after].concat())
+    let blocked = timeline.as_ref().map(blocked_lines);
+    joined([before, events.unwrap_or_default(), blocked.unwrap_or_default(), after].concat())
 }
 
 /// The message of a check. If it is too long, the states of servers that it does not single out are
@@ -126,6 +126,16 @@ fn key_events(timeline: &Timeline, needed: Option<FaultCounts>, other: usize) ->
     let title = format!("  Key events (the run ends at e{number}, after {seconds:.3} s):");
     let omitted = story.omitted(&shown).map(|it| wrapped("    Not shown: ", 8, &it));
     [vec![title], lines(&shown), omitted.unwrap_or_default()].concat()
+}
+
+/// A title, and the threads that may explain a timeout. Empty if there are none.
+pub fn blocked_lines(timeline: &Timeline) -> Vec<String> {
+    let places = timeline::threads::blocked(timeline);
+    let title = (!places.is_empty()).then(|| "  Blocked at the end:".to_owned());
+    title
+        .into_iter()
+        .chain(places.iter().flat_map(|it| wrapped("    ", 8, &printable(it))))
+        .collect()
 }
 
 /// The place and the line, as a compiler shows them.

@@ -62,11 +62,12 @@ impl RunCommands {
     pub fn for_page(&self, run: &Timeline) -> Vec<(&'static str, String)> {
         let all = [
             ("Replay", "replay", " --trace"),
+            ("Inspect", "debug", ""),
             ("Shrink", "shrink", ""),
             ("Explain", "explain", " --out run.html"),
         ];
         let has_failed = run.violation.as_ref().is_some_and(|it| !it.is_stop());
-        let useful = all.into_iter().take(if has_failed { 3 } else { 1 });
+        let useful = all.into_iter().take(if has_failed { 4 } else { 2 });
         useful.map(|(purpose, command, more)| (purpose, self.of(command) + more)).collect()
     }
 }

@@ -1,7 +1,7 @@
 //! The long report of a failed run: which check failed, how to replay the run, and the last events
 //! with one column for each server.
 
-use crate::brief_report::excerpt_lines;
+use crate::brief_report::{blocked_lines, excerpt_lines};
 use crate::finding::Finding;
 use crate::layout::format_count;
 use crate::layout::{joined, labelled};
@@ -58,8 +58,9 @@ fn commands_text(commands: &RunCommands, job: &Job, found: &Finding) -> String {
         let _ = writeln!(text, "  Run twice:   {}", commands.for_report(job, found));
     }
     if let Finding::Violation(_) = found {
-        let [view, explain] = ["view", "explain"].map(|command| commands.of(command));
-        let _ = writeln!(text, "  View:        {view}\n  Explain:     {explain}");
+        let [view, inspect, explain] = ["view", "debug", "explain"].map(|it| commands.of(it));
+        let _ = writeln!(text, "  View:        {view}\n  Inspect:     {inspect}");
+        let _ = writeln!(text, "  Explain:     {explain}");
     }
     text
 }
@@ -95,6 +96,8 @@ pub fn finding_text(
             report.sampled.iter().for_each(|drawn| _ = writeln!(text, "      {drawn}"));
         }
         text += &events_text(&timeline, report.trace_level(), screen);
+        let blocked = joined(blocked_lines(&timeline));
+        text.extend((!blocked.is_empty()).then(|| format!("\n{blocked}")));
         text.extend(excerpt(&timeline).map(|it| format!("\n{}", joined(excerpt_lines(&it)))));
     }
     text

@@ -11,6 +11,8 @@ pub const PLAN_FILE: &str = "plan.json";
 pub const SHRUNK_FILE: &str = "shrunk.json";
 /// The page of the run.
 pub const PAGE_FILE: &str = "run.html";
+/// Where the threads of all nodes wait at the end of a run that has timed out.
+pub const STACKS_FILE: &str = "stacks.txt";
 /// The largest file of a plan.
 pub const PLAN_LIMITS: TextLimits = TextLimits::mib(64, 64);
 

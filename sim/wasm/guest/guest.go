@@ -12,7 +12,14 @@ import (
 	"syscall"
 )
 
-const descriptor = 4
+const (
+	descriptor = 4
+	// The kind of the frame that follows the end of an inspected run.
+	inspect = '?'
+)
+
+// OnInspect shows the state of the program. Nothing that it does is a part of the run.
+var OnInspect = func() {}
 
 // Frame is one message. The adapter defines its meaning.
 type Frame struct {
@@ -54,7 +61,11 @@ func Serve(handle func(Frame)) {
 		for i := range numbers {
 			numbers[i], rest = binary.LittleEndian.Uint64(rest), rest[8:]
 		}
-		handle(Frame{head[4], numbers, rest})
+		if head[4] == inspect {
+			OnInspect()
+		} else {
+			handle(Frame{head[4], numbers, rest})
+		}
 	}
 }
 

@@ -60,7 +60,9 @@ impl GuestModule {
                 userio::errln!("Compiling the module {hash}. That takes {time}, once.");
             }
             let direct = jumps::with_direct_jumps(module);
-            engine.precompile_module(direct.as_deref().unwrap_or(module)).map_err(|why| {
+            let direct = direct.as_deref().unwrap_or(module);
+            let exported = guest::with_inspection_exports(direct);
+            engine.precompile_module(exported.as_deref().unwrap_or(direct)).map_err(|why| {
                 // An error must have the offsets of the user's file.
                 let why = Module::validate(&engine, module).err().unwrap_or(why);
                 format!("the module is invalid: {}", why.root_cause()).replace('\n', " ")

@@ -101,7 +101,7 @@ impl GoPrograms {
         let env = process.env.clone();
         let checkout = self.part.checkout;
         let observer = ServiceObserver::of_code(&self.referee, &env);
-        let probes = GuestProbes::new(observer, |it| checkout.path_of(it));
+        let probes = GuestProbes::new(observer, |it| checkout.path_of(it)).showing_state();
         let setup = self.setup(&process);
         let machine = self.machine(&process, streams);
         let frames = JobFrames { part: self.part, process, input: setup.input.clone() };

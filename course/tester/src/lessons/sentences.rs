@@ -21,7 +21,6 @@ const PHRASES: &[(&str, &str, &str)] = &[
     ("3B", " (on disk)", ""),
     ("3B", " on disk", ""),
     ("3B", " with unsynced writes", ""),
-    ("5D", "DISK ERROR on raft.next", "disk: finds no old raft.next"),
     // Messages, in details and in the rules of the network.
     ("3C", ", install reply", ""),
     ("3C", ", install", ""),

@@ -64,8 +64,8 @@ impl<'a> RunPage<'a> {
             include_str!("page.html"),
             title = title.replace('&', "&amp;").replace('<', "&lt;"),
             policy = policy(),
-            style = unindented(STYLE),
-            script = unindented(SCRIPT),
+            style = compact(STYLE),
+            script = compact(SCRIPT),
             data =
                 BASE64.encode(miniz_oxide::deflate::compress_to_vec_zlib(&self.data(excerpt), 6)),
         )
@@ -84,6 +84,7 @@ impl<'a> RunPage<'a> {
                 "checked": run.is_checked,
                 "violation": run.violation,
                 "story": story(run),
+                "blocked": crate::threads::blocked(run).join("\n"),
                 "shapes": columns.shapes(),
             }));
             columns.append_to(&mut bytes);
@@ -100,15 +101,18 @@ impl<'a> RunPage<'a> {
     }
 }
 
-/// Also removes carriage returns, which a browser drops before it checks the hash.
-fn unindented(code: &str) -> String {
-    code.lines().flat_map(|line| [line.trim_start(), "\n"]).collect()
+/// Leaves out what only readers of the source need, and also carriage returns, which a browser
+/// drops before it checks the hash.
+fn compact(code: &str) -> String {
+    let is_comment = |it: &str| it.starts_with("//") || it.starts_with("/*") && it.ends_with("*/");
+    let lines = code.lines().map(str::trim).filter(|it| !it.is_empty() && !is_comment(it));
+    let is_closed = |line: &str| line.ends_with(['{', ';']) && !line.contains("//");
+    lines.flat_map(|line| [line, if is_closed(line) { "" } else { "\n" }]).collect()
 }
 
 /// The content security policy of every page.
 pub fn policy() -> String {
-    let [script, style] =
-        [SCRIPT, STYLE].map(|code| BASE64.encode(Sha256::digest(unindented(code))));
+    let [script, style] = [SCRIPT, STYLE].map(|code| BASE64.encode(Sha256::digest(compact(code))));
     format!(
         "default-src 'none'; script-src 'sha256-{script}'; style-src 'sha256-{style}'; \
          img-src data:; base-uri 'none'; form-action 'none'; require-trusted-types-for 'script'"

@@ -1,6 +1,6 @@
 //! Counts the faults of a run, and joins those that strike several nodes at once.
 
-use super::DELAYED;
+use super::{DELAYED, DISK_ERROR, LOSES};
 use crate::{DeliveryOutcome, EventKind, Timeline, TimelineEvent};
 use std::fmt;
 
@@ -12,27 +12,44 @@ pub(super) enum FaultKind {
     Crash,
     Partition,
     Pause,
+    DiskError,
+    Disk,
     Other,
     Loss,
     Delay,
 }
 
-const NAMES: [[&str; 2]; 6] = [
+const NAMES: [[&str; 2]; 8] = [
     ["crash", "crashes"],
     ["partition", "partitions"],
     ["pause", "pauses"],
+    ["disk error", "disk errors"],
+    ["disk fault", "disk faults"],
     ["other fault", "other faults"],
     ["lost message", "lost messages"],
     ["delay at a lock", "delays at locks"],
 ];
 
 impl FaultKind {
+    /// The kinds that strike a node or a link, as opposed to one message or one thread.
+    pub(super) const MAJOR: [FaultKind; 6] =
+        [Self::Crash, Self::DiskError, Self::Partition, Self::Pause, Self::Disk, Self::Other];
+
+    pub(super) fn major_of(event: &TimelineEvent) -> Option<FaultKind> {
+        FaultKind::of(event).filter(|kind| FaultKind::MAJOR.contains(kind))
+    }
+
     pub(super) fn of(event: &TimelineEvent) -> Option<FaultKind> {
         Some(match event.kind {
             EventKind::Fault if event.text.starts_with("CRASH") => FaultKind::Crash,
             EventKind::Fault if event.text.starts_with("cut") => FaultKind::Partition,
             EventKind::Fault if event.text.starts_with("PAUSED") => FaultKind::Pause,
-            EventKind::Fault if event.time >= SETTINGS_END => FaultKind::Other,
+            EventKind::Disk if event.text.starts_with(DISK_ERROR) => FaultKind::DiskError,
+            EventKind::Fault if event.time < SETTINGS_END => return None,
+            EventKind::Fault if event.sets("disk").or(event.sets("disk stall")).is_some() => {
+                FaultKind::Disk
+            }
+            EventKind::Fault => FaultKind::Other,
             EventKind::Send if event.outcome == Some(DeliveryOutcome::Lost) => FaultKind::Loss,
             EventKind::Detail if event.text.starts_with(DELAYED) => FaultKind::Delay,
             _ => return None,
@@ -98,8 +115,14 @@ pub fn key_sentence(timeline: &Timeline, event: usize) -> String {
     let name = |at: usize| timeline.lanes[timeline.events[at].lane].name.to_string();
     match joint_crashes(timeline, event) {
         all if all.len() > 1 => {
+            let parts = |at: usize| {
+                let text = &*timeline.events[at].text;
+                text.split_once(LOSES).map_or((text, None), |(crash, lost)| (crash, Some(lost)))
+            };
+            let loss = |at: &usize| Some(format!("; {} loses {}", name(*at), parts(*at).1?));
+            let losses = String::from_iter(all.iter().filter_map(loss).take(2));
             let names = listed(all.into_iter().map(name).collect());
-            format!("{names}: {}", timeline.events[event].text)
+            format!("{names}: {}{losses}", parts(event).0)
         }
         _ => timeline.sentence(event),
     }

@@ -27,6 +27,10 @@ const MOST: usize = 12;
 pub const MALFORMED: &str = "MALFORMED: ";
 /// An event that begins with this ends a delay. It is a note if the thread has missed a write.
 pub const DELAYED: &str = "a goroutine was delayed before a lock";
+/// An event that begins with this is a disk operation that a fault has failed.
+pub const DISK_ERROR: &str = "DISK ERROR";
+/// In the text of a power failure, this precedes what it has lost.
+pub const LOSES: &str = "; loses ";
 /// A story has a scheduler note only if the violation follows within this many nanoseconds.
 const RACE_WINDOW: u64 = 3_000_000;
 /// A story has the last delay note, and the one before it if the violation follows this soon.
@@ -80,13 +84,14 @@ impl<'a> Story<'a> {
         // The threads take turns, so that a long one does not crowd out the others.
         let in_turns = (0..MOST).flat_map(|turn| threads.iter().filter_map(move |it| it.get(turn)));
         let is_needed = |at: &&usize| {
-            let kind =
-                FaultKind::of(&events[**at]).filter(|_| events[**at].kind == EventKind::Fault);
+            let kind = FaultKind::major_of(&events[**at]);
             kind.zip(needed).is_none_or(|(kind, needed)| needed.has(kind))
         };
         let mut candidates = vec![violation.event];
         candidates.extend(Evidence::of(timeline).into_iter().flat_map(|it| it.events));
-        candidates.extend(in_turns.filter(is_needed));
+        let others = Vec::from_iter(in_turns.filter(is_needed).copied());
+        candidates.extend(needed.iter().flat_map(|it| one_of_each(timeline, *it, &others)));
+        candidates.extend(others);
         // One crash stands for all that happen with it.
         let mut seen = BTreeSet::new();
         candidates.retain(|at| seen.insert(*joint_crashes(timeline, *at).first().unwrap_or(at)));
@@ -118,7 +123,10 @@ impl<'a> Story<'a> {
 
     /// The faults and the key events that `shown` lacks, as in `2 crashes and 1 other key event`.
     pub fn omitted(&self, shown: &BTreeSet<usize>) -> Option<String> {
-        let is_fault = |at: usize| self.timeline.events[at].kind == EventKind::Fault;
+        let events = &self.timeline.events;
+        let is_fault = |at: usize| {
+            events[at].kind == EventKind::Fault || FaultKind::major_of(&events[at]).is_some()
+        };
         let joint = shown.iter().flat_map(|at| joint_crashes(self.timeline, *at));
         let covered = BTreeSet::from_iter(joint.chain(shown.iter().copied()));
         let faults = FaultCounts::of(self.timeline, |at| is_fault(at) && !covered.contains(&at));
@@ -130,6 +138,19 @@ impl<'a> Story<'a> {
         }
         (!phrases.is_empty()).then(|| listed(phrases))
     }
+}
+
+/// A fault of each kind that the failure needs: the most telling candidate, or else the last one.
+fn one_of_each(timeline: &Timeline, needed: FaultCounts, candidates: &[usize]) -> Vec<usize> {
+    let end = timeline.violation.as_ref().map_or(0, |it| it.event);
+    // An error says more than the change of the disk that has led to it.
+    let is_implied = |kind| kind == FaultKind::Disk && needed.has(FaultKind::DiskError);
+    let kinds = FaultKind::MAJOR.into_iter().filter(|kind| needed.has(*kind) && !is_implied(*kind));
+    let one_of = |kind| {
+        let mut all = candidates.iter().copied().chain((0..end).rev());
+        all.find(|at| FaultKind::of(&timeline.events[*at]) == Some(kind))
+    };
+    kinds.filter_map(one_of).collect()
 }
 
 /// Lists of candidates. In each list, the most telling event comes first.
@@ -193,7 +214,8 @@ fn threads(timeline: &Timeline, violation: &FailedCheck) -> Vec<Vec<usize>> {
     threads
 }
 
-/// The threads that come first: what the laboratory has done or noticed.
+/// The threads that come first: what the laboratory has done or noticed, the first disk error of
+/// each server, and the last lines that the nodes of the violation have printed.
 fn remarks(timeline: &Timeline, violation: &FailedCheck) -> Vec<Vec<usize>> {
     let events = &timeline.events[..violation.event];
     let latest = |count, is: &dyn Fn(&TimelineEvent) -> bool| -> Vec<usize> {
@@ -211,6 +233,17 @@ fn remarks(timeline: &Timeline, violation: &FailedCheck) -> Vec<Vec<usize>> {
     let delays = latest(2, &|it| it.kind == EventKind::Note && it.text.starts_with(DELAYED));
     let is_close = |at: &&usize| last.time.saturating_sub(events[**at].time) <= DELAY_WINDOW;
     threads.push(delays.iter().take(1).chain(delays.get(1).filter(is_close)).copied().collect());
+    let mut failed = BTreeSet::new();
+    let is_error = |at: &usize| FaultKind::of(&events[*at]) == Some(FaultKind::DiskError);
+    let first_errors =
+        (0..events.len()).filter(|at| is_error(at) && failed.insert(events[*at].lane));
+    threads.push(first_errors.take(3).collect());
+    let is_named = Vec::from_iter(timeline.lanes.iter().enumerate().map(|(lane, it)| {
+        lane != 0 && (lane == last.lane || mentions(&violation.detail, &it.name))
+    }));
+    threads.push(latest(2, &|it| {
+        is_named[it.lane] && it.is_output() && it.simulator_note().is_none()
+    }));
     threads
 }
 

@@ -10,7 +10,7 @@ use super::waiters::Waiters;
 use crate::recording::{Insight, Narrator, Record, Recording};
 use crate::reports::display::describe_window;
 use history::History;
-use labrpc::sim::{Digest, EventTime, Observed, Packet, SendOutcome, SimCommand, View};
+use labrpc::sim::{Digest, DiskAct, EventTime, Observed, Packet, SendOutcome, SimCommand, View};
 use labrpc::{Event, settings};
 use labrpc::{NodeId, Time};
 use sim_check::lin;
@@ -43,6 +43,8 @@ pub struct RunLedger {
     pub recording: Option<Recording>,
     /// See [`Record::WithSamples`].
     pub sample_one_in: Option<u64>,
+    /// See [`Record::Inspected`].
+    pub(super) is_inspected: bool,
     /// The servers whose durable data a fault has changed at any time.
     pub ever_damaged: BTreeSet<NodeId>,
     /// The system's own checks.
@@ -74,6 +76,7 @@ impl RunLedger {
             recording: (record != Record::Nothing)
                 .then(|| Recording::new(system.clone(), plan.clone(), narrator)),
             sample_one_in: if let Record::WithSamples(n) = record { Some(n) } else { None },
+            is_inspected: matches!(record, Record::Inspected(_)),
             options: system.options(),
             ever_damaged: BTreeSet::new(),
             checkers: system.checkers(&plan),
@@ -157,6 +160,16 @@ impl RunLedger {
             _ => None,
         };
         recording.add(stamp.at, seen, world.source(), wire);
+        let insight = match seen {
+            Observed::Disk { act: DiskAct::Fail, .. } => {
+                world.disk_failure().map(|it| Insight::DiskFailure(it.clone().into()))
+            }
+            Observed::Crashed { power: true, .. } if !world.losses().is_empty() => {
+                Some(Insight::Losses(world.losses().into()))
+            }
+            _ => None,
+        };
+        insight.into_iter().for_each(|it| recording.add_insight(stamp.nth, it));
     }
 
     pub(super) fn is_sampled(&self, stamp: EventTime) -> bool {

@@ -21,11 +21,17 @@ pub use triggers::Fired;
 pub use waiters::Interest;
 
 use labrpc::sim::{EventTime, Observed, Observer, SimCommand, SimHandle, View};
+use labrpc::sim::{InspectedThreads, Inspection};
 use labrpc::{NodeId, SourceLine};
 use sim_model::checks::ViolationFacts;
 use sim_model::{CodeEvent, CodeRemark};
 use sim_oracle::{CheckInfo, Violation};
 use std::any::Any;
+
+/// The checks that fail because something has not happened in time.
+const TIMEOUTS: &str = "agreement availability client-availability convergence deadlock \
+    job-finishes never-ends operation-returns progress replica-convergence request-answered \
+    service submit-returns worker-exits";
 
 /// The observer of a run. It has one type for all protocols, so that any task can find it.
 pub struct Monitor(pub Box<dyn ProtocolMonitor>);
@@ -59,6 +65,21 @@ impl Observer for Monitor {
         }
         if let Some(recording) = &mut ledger.recording {
             recording.add_remark(stamp.at, node, remark);
+        }
+    }
+
+    fn wants_inspection(&mut self) -> Option<InspectedThreads> {
+        let ledger = self.0.ledger();
+        ledger.recording.as_ref()?;
+        let is_timeout = |it: &Violation| TIMEOUTS.split(' ').any(|check| check == it.check);
+        let has_guests = ledger.system.module().is_some();
+        (ledger.is_inspected || ledger.violation.as_ref().is_some_and(is_timeout))
+            .then_some(if has_guests { InspectedThreads::Shown } else { InspectedThreads::Tasks })
+    }
+
+    fn inspected(&mut self, inspection: Inspection) {
+        if let Some(recording) = &mut self.0.ledger().recording {
+            recording.inspection = Some(inspection.into());
         }
     }
 }

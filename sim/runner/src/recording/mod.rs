@@ -12,7 +12,8 @@ pub(super) use text::describe_fault;
 use super::reports::{ClientReport, OperatorReport, ServiceReport};
 use bytes::Bytes;
 use labrpc::sim::{AnyReport, DiskAct, DropReason, Observed, Packet, SendOutcome, SimCommand};
-use labrpc::{Direction, Event, Index, Kind, NodeId, SourceLine, Time};
+use labrpc::sim::{FileLoss, Inspection};
+use labrpc::{Direction, DiskError, Event, Index, Kind, NodeId, SourceLine, Time};
 use sim_model::plan::Plan;
 use sim_model::system::ring::{RingState, RingStep};
 use sim_model::system::{DurableChange, LogStep, MessageSummary, System};
@@ -43,6 +44,9 @@ pub enum Record {
     /// Everything, and [the state of all servers](Recording::samples) at one in this many events.
     /// Tests compare these states with those that a page derives from the events.
     WithSamples(u64),
+    /// Everything up to the event with this number, or to the end of a shorter run. The run stops
+    /// there, and its nodes are [inspected](Recording::inspection).
+    Inspected(u64),
 }
 
 /// All events of a run: see [`RunReport::timeline`](super::RunReport::timeline).
@@ -69,6 +73,8 @@ pub struct Recording {
     pub(super) waiver_scopes: Vec<(String, String)>,
     /// See [`Record::WithSamples`]. By event number and server.
     pub samples: Vec<(u64, NodeId, StateSample)>,
+    /// The nodes after the last event. See [`Record::Inspected`]; a timeout has this too.
+    pub inspection: Option<Arc<Inspection>>,
 }
 
 /// The state of a server after an event, from another source than the recorded events.
@@ -148,6 +154,10 @@ pub enum Insight {
     /// A server of a ring has recovered this state.
     RingRecovered(NodeId, RingState),
     Marks(MarkSet),
+    /// The disk operation that has failed, as a verb, and its error.
+    DiskFailure(Box<(&'static str, DiskError)>),
+    /// What the power failure has lost.
+    Losses(Vec<FileLoss>),
     /// This line causes the next event of this kind on this server.
     Line(NodeId, CodeAct, Arc<str>),
 }
@@ -175,6 +185,7 @@ impl Recording {
             last_files,
             waiver_scopes: Vec::new(),
             samples,
+            inspection: None,
         }
     }
 

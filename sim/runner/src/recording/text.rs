@@ -5,14 +5,14 @@ use crate::reports::display::{
 };
 use crate::reports::{ClientReport, ServiceReport};
 use bytes::Bytes;
-use labrpc::NodeId;
-use labrpc::sim::{DiskAct, DropReason, Observed, SimCommand};
+use labrpc::sim::{DiskAct, DropReason, FileLoss, Observed, SimCommand};
+use labrpc::{DiskError, NodeId};
 use sim_model::plan::Plan;
 use sim_model::system::ring::{RingStep, WriteOutcome};
 use sim_model::system::{DurableChange, MessageSummary};
 use sim_oracle::ring::{RingClientStep, describe};
-use timeline::StateChange;
 use timeline::protocol::vote_text;
+use timeline::{DISK_ERROR, LOSES, StateChange};
 
 /// The node after the clients runs the second process of a server, or the last client of a ring.
 /// The operators follow the last client.
@@ -111,8 +111,32 @@ pub(super) fn disk(act: DiskAct, file: &str, bytes: u64) -> String {
         DiskAct::Sync => format!("disk: synced {file}"),
         DiskAct::SyncDir if file.is_empty() => "disk: synced the directory".into(),
         DiskAct::SyncDir => format!("disk: synced the directory {file}"),
-        DiskAct::Fail => format!("DISK ERROR on {file}"),
+        DiskAct::Fail => format!("{DISK_ERROR} on {file}"),
     }
+}
+
+/// A missing file is the program's business, and no fault of the disk.
+pub(super) fn disk_failure(verb: &str, error: &DiskError) -> String {
+    match error {
+        DiskError::NotFound(file) => format!("disk: finds no {file} to {verb}"),
+        DiskError::Full(file) => format!("{DISK_ERROR}: no room to {verb} {file}"),
+        DiskError::Failed(file) if file.is_empty() => format!("{DISK_ERROR}: fails to {verb} /"),
+        DiskError::Failed(file) => format!("{DISK_ERROR}: fails to {verb} {file}"),
+        _ => format!("{DISK_ERROR}: {error}"),
+    }
+}
+
+/// What a power failure has lost, as the end of its text.
+pub(super) fn losses(all: &[FileLoss]) -> String {
+    const SHOWN: usize = 3;
+    let mut parts =
+        Vec::from_iter(all.iter().take(SHOWN).map(|FileLoss { file, bytes }| match bytes {
+            None => format!("all of {file}"),
+            Some(1) => format!("1 byte of {file}"),
+            Some(bytes) => format!("{bytes} bytes of {file}"),
+        }));
+    parts.extend((all.len() > SHOWN).then(|| format!("and more of {} files in all", all.len())));
+    format!("{LOSES}{}", parts.join(", "))
 }
 
 pub(super) fn service(report: &ServiceReport) -> String {

@@ -69,6 +69,7 @@ impl Recording {
             builder.timeline.events.push(event);
         }
         builder.timeline.derive_outcomes();
+        builder.timeline.add_threads(self.inspection.iter().flat_map(|it| &it.threads));
         builder.timeline
     }
 
@@ -453,6 +454,8 @@ fn add_insight(plan: &Plan, event: &mut TimelineEvent, lines: &mut CodeLines, in
             }));
         }
         Insight::Line(node, act, line) => lines.expect(*node, *act, line.clone()),
+        Insight::DiskFailure(failure) => event.text = text::disk_failure(failure.0, &failure.1),
+        Insight::Losses(losses) => event.text += &text::losses(losses),
         Insight::Marks(marks) => event.marks.extend(marks.labels().map(String::from)),
     }
 }

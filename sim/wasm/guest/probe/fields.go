@@ -16,6 +16,8 @@ const (
 	// Of a longer slice, only the length and the last element are shown.
 	shownElements = 9
 	shownLetters  = 40
+	// The same for an array. The course has up to 12 shards.
+	shownOfArray = 16
 	// A loop that changes a field must not push the earlier events out of a recording.
 	mostReports = 50_000
 )
@@ -33,6 +35,9 @@ type field struct {
 	checksum    uint64
 	site        Site
 	shown       string
+	// The last site that has written to it, and the number of that write.
+	lastSite  Site
+	lastWrite uint64
 }
 
 type sliceHeader struct {
@@ -42,6 +47,8 @@ type sliceHeader struct {
 
 var (
 	fields     []field
+	roots      []reflect.Value
+	writes     uint64
 	hasWrites  bool
 	reports    int
 	reportText []byte
@@ -56,32 +63,44 @@ func FollowFields(root any) {
 	base, of := value.UnsafePointer(), value.Elem().Type()
 	found := fieldsOf(of, of.Name(), &base, 0, true)
 	enter(nil)
-	fields, hasWrites = append(fields, found...), true
+	fields, roots, hasWrites = append(fields, found...), append(roots, value), true
 	leave()
 	ReportFields()
 }
 
 // fieldsOf includes the structs of the same package, and one level of pointers to them.
 func fieldsOf(of reflect.Type, name string, base *unsafe.Pointer, start uintptr, isRoot bool) (all []field) {
-	isOwn := func(it reflect.Type) bool {
-		return it.Kind() == reflect.Struct && (it.PkgPath() == of.PkgPath() || it.Name() == "")
-	}
 	for i := 0; i < of.NumField(); i++ {
 		part := of.Field(i)
 		it := field{name: name + "." + part.Name, of: part.Type, base: base, offset: start + part.Offset}
-		it.size = it.of.Size()
-		switch kind := it.of.Kind(); {
-		case isOwn(it.of):
-			all = append(all, fieldsOf(it.of, it.name, base, it.offset, isRoot)...)
-		case kind == reflect.Pointer && isOwn(it.of.Elem()) && it.of.Elem() != of && isRoot:
-			all = append(all, fieldsOf(it.of.Elem(), it.name, (*unsafe.Pointer)(it.address()), 0, false)...)
-		case kind == reflect.Slice && (isPlain(it.of.Elem()) || isOwn(pointee(it.of.Elem()))):
-			it.elementSize = it.of.Elem().Size()
-			all = append(all, it)
-		case kind == reflect.Map || isPlain(it.of):
-			it.isMap = kind == reflect.Map
-			all = append(all, it)
+		all = append(all, it.parts(of, isRoot)...)
+	}
+	return all
+}
+
+// parts returns what is followed of a field of the struct owner.
+func (f field) parts(owner reflect.Type, isRoot bool) (all []field) {
+	isOwn := func(it reflect.Type) bool {
+		return it.Kind() == reflect.Struct && (it.PkgPath() == owner.PkgPath() || it.Name() == "")
+	}
+	f.size = f.of.Size()
+	switch kind := f.of.Kind(); {
+	case isOwn(f.of):
+		return fieldsOf(f.of, f.name, f.base, f.offset, isRoot)
+	case kind == reflect.Pointer && isOwn(f.of.Elem()) && f.of.Elem() != owner && isRoot:
+		return fieldsOf(f.of.Elem(), f.name, (*unsafe.Pointer)(f.address()), 0, false)
+	case kind == reflect.Slice && (isPlain(f.of.Elem()) || isOwn(pointee(f.of.Elem()))):
+		f.elementSize = f.of.Elem().Size()
+		return []field{f}
+	case kind == reflect.Array && !isPlain(f.of.Elem()):
+		for i := 0; i < min(f.of.Len(), shownOfArray); i++ {
+			name, offset := f.name+"["+strconv.Itoa(i)+"]", f.offset+uintptr(i)*f.of.Elem().Size()
+			element := field{name: name, of: f.of.Elem(), base: f.base, offset: offset}
+			all = append(all, element.parts(owner, isRoot)...)
 		}
+	case kind == reflect.Map || kind == reflect.Array || isPlain(f.of):
+		f.isMap = kind == reflect.Map
+		return []field{f}
 	}
 	return all
 }
@@ -125,14 +144,15 @@ func noteFieldWrite(from, end uint32, site Site) {
 		f := &fields[i]
 		at := f.address()
 		if at != nil && (overlaps(at, f.size) || overlaps(f.content(at))) || overlaps(unsafe.Pointer(f.base), 8) {
-			f.site = site
+			writes++
+			f.site, f.lastSite, f.lastWrite = site, site, writes
 		}
 	}
 }
 
 // mix adds the last bytes of some memory to a checksum.
-func mix(sum uint64, start unsafe.Pointer, size uintptr) uint64 {
-	at := size - min(size, 8*shownElements)
+func mix(sum uint64, start unsafe.Pointer, size, most uintptr) uint64 {
+	at := size - min(size, most)
 	for ; at+8 <= size; at += 8 {
 		sum = (sum + *(*uint64)(unsafe.Add(start, at)) + 1) * 0x9e3779b97f4a7c15
 	}
@@ -153,7 +173,8 @@ func ReportFields() {
 		f := &fields[i]
 		if at := f.address(); at != nil {
 			content, size := f.content(at)
-			if sum := mix(mix(0, at, f.size), content, size); sum != f.checksum {
+			sum := mix(0, at, f.size, shownOfArray*unsafe.Sizeof(""))
+			if sum = mix(sum, content, size, 8*shownElements); sum != f.checksum {
 				f.checksum = sum
 				f.report(at)
 			}
@@ -196,13 +217,14 @@ func appendValue(text []byte, value reflect.Value) []byte {
 		return counted(" bytes")
 	case kind == reflect.Map:
 		return counted(" keys")
-	case kind == reflect.Slice && (value.Len() == 0 || value.Len() <= shownElements && isPlain(value.Type().Elem())):
+	case kind == reflect.Array && value.Len() <= shownOfArray,
+		kind == reflect.Slice && (value.Len() == 0 || value.Len() <= shownElements && isPlain(value.Type().Elem())):
 		text = append(text, '[')
 		for i := 0; i < value.Len(); i++ {
 			text = appendValue(separated(text), value.Index(i))
 		}
 		return append(text, ']')
-	case kind == reflect.Slice:
+	case kind == reflect.Slice, kind == reflect.Array:
 		return appendValue(append(counted(" long"), ", ending in "...), value.Index(value.Len()-1))
 	case kind == reflect.Pointer && !value.IsNil():
 		return appendValue(text, value.Elem())

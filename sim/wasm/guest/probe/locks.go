@@ -13,6 +13,7 @@ import (
 type holding struct {
 	lock   sync.Locker
 	holder *goroutine
+	id     uint64
 	site   Site
 	// How often Age was called since the lock was taken.
 	age int
@@ -28,7 +29,7 @@ func hold(lock sync.Locker, site Site, isExclusive bool) {
 	// Code that is not instrumented may have unlocked it.
 	for isExclusive && release(g, lock) {
 	}
-	holdings = append(holdings, holding{lock: lock, holder: g, site: site})
+	holdings = append(holdings, holding{lock: lock, holder: g, id: goroutineID(), site: site})
 	g.beginSection(g.locks == 0)
 	g.locks++
 	leave()

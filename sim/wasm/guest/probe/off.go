@@ -17,6 +17,8 @@ func enter(unsafe.Pointer) (g *goroutine, address, cycle uint32) { return &anyGo
 
 func leave() {}
 
+func goroutineID() uint64 { return 0 }
+
 func defineSite(uint32, unsafe.Pointer, uint32) {}
 
 func reportRace(_, _, _, _ uint32) {}
@@ -26,3 +28,7 @@ func askForDelay(uint32) int64 { return 0 }
 func reportDelay(_, _ uint32, _ int64) {}
 
 func reportField(uint32, unsafe.Pointer, uint32) {}
+
+func reportState(uint32, unsafe.Pointer, uint32) {}
+
+func reportHolder(uint32, uint64, uint32) {}

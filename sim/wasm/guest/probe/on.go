@@ -31,6 +31,9 @@ func enter(pointer unsafe.Pointer) (g *goroutine, address, cycle uint32) {
 
 func leave() { runtime.ProbeLeave() }
 
+// goroutineID is the number that a stack trace shows.
+func goroutineID() uint64 { return runtime.ProbeID() }
+
 //go:wasmimport shardlab site
 //go:noescape
 func defineSite(site uint32, text unsafe.Pointer, length uint32)
@@ -47,3 +50,10 @@ func reportDelay(lock, write uint32, nanoseconds int64)
 //go:wasmimport shardlab field
 //go:noescape
 func reportField(write uint32, text unsafe.Pointer, length uint32)
+
+//go:wasmimport shardlab state
+//go:noescape
+func reportState(write uint32, text unsafe.Pointer, length uint32)
+
+//go:wasmimport shardlab holder
+func reportHolder(site uint32, goroutine uint64, lock uint32)

@@ -112,7 +112,10 @@ macro_rules! define {
                         let outcome: WasiResult = $body;
                         outcome.map_err(CallFailure::Errno)
                     };
-                    let outcome = outcome.await;
+                    let outcome = super::inspection::unless_stuck(std::pin::pin!(outcome)).await;
+                    let Some(outcome) = outcome.filter(|_| !$host.is_due_for_inspection()) else {
+                        return super::inspection::show_goroutines(&mut caller).await;
+                    };
                     $host.files.stamp(|| $host.clock.wall_time());
                     let refreshed = $host.files.refresh_mappings($memory);
                     let outcome = refreshed.map_err(CallFailure::Stop).and(outcome);
@@ -185,7 +188,9 @@ fn transfers(linker: &mut Linker<GuestHost>) -> Result<()> {
             }
             let bytes = memory.buffer(list, count)?;
             let mut len = bytes.len();
-            if host.streams.has(file) {
+            if host.streams.has(file) && labrpc::sim::is_inspected() {
+                host.inspection.write(bytes);
+            } else if host.streams.has(file) {
                 if host.machine.is_some() {
                     // This never returns if the node has crashed in this step.
                     _ = host.files.disk.len("").await;

@@ -5,7 +5,9 @@ mod clock;
 mod control;
 mod failure;
 mod files;
+mod goroutines;
 mod imports;
+mod inspection;
 mod machine;
 mod mappings;
 mod memory;
@@ -21,6 +23,7 @@ pub use channel::{GuestChannel, GuestFrame, GuestInput};
 pub use control::{FailpointAction, INJECTED_ERROR, ProcessControl};
 pub use failure::{ENDLESS_LOOP, GUEST_CHECKS, GuestFailure, MEMORY_LIMIT};
 pub use imports::link;
+pub use inspection::with_inspection_exports;
 pub use machine::GuestMachine;
 pub use metadata::FileMetadata;
 pub use probes::{DATA_RACE, GuestProbes};
@@ -83,6 +86,7 @@ pub struct GuestHost {
     lock_visits: BTreeMap<u32, machine::LockVisits>,
     /// What the guest has asked for, although it is not simulated.
     unsupported: BTreeSet<String>,
+    inspection: inspection::GuestInspection,
 }
 
 /// How a guest has ended.
@@ -128,6 +132,7 @@ pub async fn run(
         machine,
         lock_visits: BTreeMap::new(),
         unsupported: BTreeSet::new(),
+        inspection: Default::default(),
         env: env.clone(),
     };
     let mut store = Store::new(linked.module().engine(), host);

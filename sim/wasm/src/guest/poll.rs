@@ -32,14 +32,17 @@ impl GuestHost {
         deadline: Time,
         is_ready: impl Fn(&mut Self, &mut Context<'_>) -> bool + Sync,
     ) {
-        if deadline <= self.clock.now || poll_fn(|it| Poll::Ready(is_ready(self, it))).await {
+        let is_over = deadline <= self.clock.now || self.inspection.is_dumping();
+        if is_over || poll_fn(|it| Poll::Ready(is_ready(self, it))).await {
             return;
         }
         self.streams.flush_log();
         let mut timer = pin!(self.env.sleep_until(deadline));
-        poll_fn(|context| match is_ready(self, context) {
-            true => Poll::Ready(()),
-            false => timer.as_mut().poll(context),
+        poll_fn(|context| {
+            match is_ready(self, context) || self.asks_for_state() && is_ready(self, context) {
+                true => Poll::Ready(()),
+                false => timer.as_mut().poll(context),
+            }
         })
         .await;
         self.clock.resume(self.env.now());

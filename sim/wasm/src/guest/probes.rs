@@ -1,7 +1,9 @@
 //! The host's end of the Go package `probe`: races, delays at locks, and changes of fields.
 
 use super::GuestHost;
+use super::goroutines::HeldLock;
 use super::imports::{OWN, parts};
+use labrpc::inspection::Field;
 use labrpc::lock;
 use sim_model::checks::CheckInfo;
 use sim_model::system::ServiceObserver;
@@ -37,6 +39,7 @@ pub struct GuestProbes {
     /// Turns a place as Go prints it into one that leads to the file.
     to_path: Arc<dyn Fn(&str) -> String + Send + Sync>,
     sites: Arc<Mutex<BTreeMap<u32, Arc<Site>>>>,
+    pub(super) shows_state: bool,
 }
 
 impl GuestProbes {
@@ -45,7 +48,21 @@ impl GuestProbes {
         observer: ServiceObserver,
         to_path: impl Fn(&str) -> String + Send + Sync + 'static,
     ) -> GuestProbes {
-        GuestProbes { observer, to_path: Arc::new(to_path), sites: Arc::default() }
+        GuestProbes {
+            observer,
+            to_path: Arc::new(to_path),
+            sites: Arc::default(),
+            shows_state: false,
+        }
+    }
+
+    /// For a guest that serves frames, and has made `probe.Inspect` its `guest.OnInspect`.
+    pub fn showing_state(self) -> GuestProbes {
+        GuestProbes { shows_state: true, ..self }
+    }
+
+    pub(super) fn path_of(&self, place: &str) -> String {
+        (self.to_path)(place)
     }
 
     /// The same boot, for events on another node that runs a part of its code.
@@ -129,6 +146,23 @@ pub(super) fn define(linker: &mut Linker<GuestHost>) -> Result<()> {
             probes.remark(site, CodeEvent::Field { name: name.into(), value: value.into() });
         });
     })?;
+    linker.func_wrap(OWN, "state", |guest: Guest<'_>, site: u32, at: u32, len: u32| {
+        let node = guest.data().env.id();
+        with_text(guest, (at, len), |probes, text| {
+            let (name, value) = text.split_once('\t').unwrap_or_default();
+            let place = probes.site(site).map(|it| it.line.to_string());
+            labrpc::sim::show_field(Field { node, name: name.into(), value: value.into(), place });
+        });
+    })?;
+    linker.func_wrap(
+        OWN,
+        "holder",
+        |mut guest: Guest<'_>, site: u32, holder: u64, lock: u32| {
+            let GuestHost { probes, inspection, .. } = guest.data_mut();
+            let place = probes.as_ref().and_then(|it| it.site(site)).map(|it| it.line.to_string());
+            inspection.held.extend(place.map(|place| HeldLock { address: lock, holder, place }));
+        },
+    )?;
     let race = |guest: Guest<'_>, site: u32, writes: u32, earlier: u32, has_written: u32| {
         let GuestHost { probes, name, .. } = guest.data();
         probes

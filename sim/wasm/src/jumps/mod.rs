@@ -26,8 +26,8 @@ use std::ops::Range;
 use wasm_encoder::{CodeSection, InstructionSink, Module, RawSection};
 use wasmparser::{BinaryReader, BlockType, CodeSectionReader, FunctionBody, Operator, Parser};
 
-/// A part of the key in the cache. Raise it when the result changes, because that changes the fuel.
-pub(crate) const REVISION: u32 = 1;
+/// A part of the key in the cache. Raise it when any rewriting of modules changes.
+pub(crate) const REVISION: u32 = 2;
 /// With more labels than this, the table is faster than a test for each.
 const MAX_TESTS: usize = 8;
 /// A longer function stays as it is, because its list of instructions would take too much memory.

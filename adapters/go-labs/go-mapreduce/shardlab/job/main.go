@@ -35,14 +35,16 @@ var (
 )
 
 func main() {
+	guest.OnInspect = probe.Inspect
+	go guest.Serve(func(answer guest.Frame) { answers <- answer })
 	if os.Args[1] == "worker" {
-		go guest.Serve(func(answer guest.Frame) { answers <- answer })
 		start(mr.Worker, mapFunction, reduceFunction)
 		return
 	}
 	reduceTasks, _ := strconv.Atoi(os.Args[2])
 	made := start(mr.MakeCoordinator, os.Args[3:], reduceTasks)
 	coordinator := made[0].Interface().(interface{ Done() bool })
+	probe.FollowFields(coordinator)
 	for !coordinator.Done() {
 		time.Sleep(time.Second)
 	}

@@ -21,6 +21,7 @@ var receivers []any
 func Serve(handle func(guest.Frame)) {
 	// Each event has its time already.
 	log.SetFlags(log.Flags() &^ (log.LstdFlags | log.Lmicroseconds))
+	guest.OnInspect = probe.Inspect
 	guest.Serve(func(frame guest.Frame) {
 		switch frame.Kind {
 		case link.Request:

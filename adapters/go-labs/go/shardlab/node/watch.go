@@ -96,12 +96,13 @@ func ReportState(peer Raft) {
 
 // FindDeadlock never returns. A server that may wait for other groups gets only a note.
 func FindDeadlock(mayWait bool) {
-	report := func(what string) {
-		text := fmt.Sprintf("%s for %v. Its goroutines wait here:\n%s", what, maxTicks*tick, waits(holders()...))
+	report := func(what, more string) {
+		text := fmt.Sprintf("%s for %v", what, maxTicks*tick)
 		if mayWait {
-			link.Note("the server %s", strings.ReplaceAll(strings.Replace(text, "\n ", "", 1), "\n ", ";"))
+			places := strings.ReplaceAll(waits(holders()...), "\n ", ";")
+			link.Note("the server %s. Its goroutines wait here: %s", text, strings.TrimSpace(places))
 		} else {
-			link.Send(link.Deadlock, []byte(text))
+			link.Send(link.Deadlock, []byte(text+more))
 		}
 	}
 	for {
@@ -113,11 +114,12 @@ func FindDeadlock(mayWait bool) {
 		}
 		for _, c := range []*caller{&service, &observer} {
 			if c.ticks++; c.method != "" && c.ticks == maxTicks+1 {
-				report("has not returned from `" + c.method + "`")
+				report("has not returned from `"+c.method+"`", "")
 			}
 		}
 		if senderTicks++; sender != 0 && senderTicks == maxTicks+1 && waitsToSendAt(sender) {
-			report("has not taken a message from `applyCh`")
+			place, _, _ := strings.Cut(sender.String(), "\t")
+			report("has not taken a message from `applyCh`", ", although Raft sends one ("+place+")")
 		}
 		noteOldHandler()
 		for _, lock := range probe.Age(maxTicks + 3) {

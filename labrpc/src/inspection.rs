@@ -1,0 +1,83 @@
+//! What the nodes of a simulated run show about themselves once the run has stopped.
+
+use crate::env::Env;
+use crate::id::NodeId;
+use std::time::Duration;
+
+/// A task or a goroutine, and what it waits for.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Thread {
+    /// Where it runs.
+    pub node: NodeId,
+    /// What its language calls it, such as `goroutine`.
+    pub noun: &'static str,
+    /// Unique within its node, if the language has such numbers.
+    pub number: Option<u64>,
+    /// What must happen before it can continue.
+    pub blockage: Blockage,
+    /// The same for people, as in `waits for a lock`.
+    pub activity: String,
+    /// The calls in the program under test, the innermost first.
+    pub stack: Vec<Frame>,
+    /// The line that started it.
+    pub origin: Option<String>,
+    /// How long it has not run, if that is known.
+    pub idle: Option<Duration>,
+    /// The line that took the lock for which it waits.
+    pub wanted_lock: Option<String>,
+    /// The number of the thread that took it.
+    pub holder: Option<u64>,
+    /// The line at which it took a lock for which a thread waits.
+    pub held_lock: Option<String>,
+}
+
+/// What a thread waits for. The earlier variants are more likely to explain a hang.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Blockage {
+    /// A lock.
+    Lock,
+    /// A receiver for its message on a channel.
+    Send,
+    /// Any other signal from a thread of its node.
+    Thread,
+    /// The reply to a call.
+    Reply,
+    /// A timer, a message or the disk, or nothing at all.
+    Outside,
+}
+
+/// A call on a stack.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct Frame {
+    /// The name of the function, without its package.
+    pub function: String,
+    /// As `file:line`. Rust code has this only with debug information.
+    pub place: Option<String>,
+}
+
+/// A part of a node's state.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Field {
+    /// Whose state it is.
+    pub node: NodeId,
+    /// As in the source.
+    pub name: String,
+    /// For people.
+    pub value: String,
+    /// The line that last assigned it, if that is known.
+    pub place: Option<String>,
+}
+
+impl Env {
+    /// Shows a part of the node's state to `shardlab debug`. Call this in each poll of the task
+    /// that owns the value. It does nothing unless a simulated run has stopped for inspection.
+    #[inline(always)]
+    #[cfg_attr(not(feature = "sim"), allow(unused_variables))]
+    pub fn show_state(&self, name: &str, value: &dyn std::fmt::Debug) {
+        #[cfg(feature = "sim")]
+        if crate::sim::is_inspected() {
+            let (node, name, value) = (self.id(), name.into(), format!("{value:?}"));
+            crate::sim::show_field(Field { node, name, value, place: None });
+        }
+    }
+}

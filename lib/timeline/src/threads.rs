@@ -1,0 +1,243 @@
+//! Where the tasks or goroutines of a run wait after its last event.
+
+use crate::calls::mentions;
+use crate::places::is_foreign;
+use crate::{FailedCheck, Timeline};
+use labrpc::inspection::{Blockage, Frame, Thread};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// A report names at most this many places.
+const MOST_PLACES: usize = 5;
+/// More threads than a node has peers wait at one place only if they have piled up.
+const PILE: usize = 8;
+/// A thread that has run more recently is not stuck.
+const LONG_IDLE: Duration = Duration::from_secs(1);
+
+impl Timeline {
+    /// Adds the threads that belong to the program under test.
+    pub fn add_threads<'a>(&mut self, threads: impl Iterator<Item = &'a Thread>) {
+        for thread in threads.filter(|it| it.node.slot() < self.lanes.len()) {
+            let origin = thread.origin.clone().filter(|it| !is_foreign(it));
+            if origin.is_some() || !thread.stack.is_empty() {
+                self.threads.push(Thread { origin, ..thread.clone() });
+            }
+        }
+    }
+}
+
+/// Joins the threads that do the same within their innermost `depth` calls. No group is empty.
+fn groups<'a>(threads: impl Iterator<Item = &'a Thread>, depth: usize) -> Vec<Vec<&'a Thread>> {
+    let mut groups = BTreeMap::<_, Vec<_>>::new();
+    for it in threads {
+        let stack = &it.stack[..depth.min(it.stack.len())];
+        let origin = it.origin.as_ref().filter(|_| stack.len() < depth);
+        let rank = (it.held_lock.is_none(), it.blockage);
+        let key = (rank, stack, origin, &it.activity, &it.wanted_lock, &it.held_lock);
+        groups.entry(key).or_default().push(it);
+    }
+    groups.into_values().collect()
+}
+
+fn place_of(thread: &Thread) -> Option<&str> {
+    thread.stack.first()?.place.as_deref()
+}
+
+fn call_text(Frame { function, place }: &Frame) -> String {
+    place.as_ref().map_or(function.clone(), |place| format!("{function} ({place})"))
+}
+
+/// What the threads of a group do, as the end of a sentence about one of them.
+fn activity(group: &[&Thread]) -> String {
+    let Thread { activity, wanted_lock, held_lock, noun, .. } = group[0];
+    let mut text = activity.clone();
+    text.extend(wanted_lock.iter().map(|it| format!(" that was taken at {it}")));
+    text.extend(held_lock.iter().map(|it| format!(", while it holds the lock from {it}")));
+    let count = (group.len() > 1).then(|| format!("{} {noun}s", group.len()));
+    let idle = group.iter().filter_map(|it| it.idle).min().filter(|it| *it >= LONG_IDLE);
+    let idle = idle.map(|it| format!("idle for {:.1} s", it.as_secs_f64()));
+    match Vec::from_iter(count.into_iter().chain(idle)).join(", ") {
+        none if none.is_empty() => text,
+        remarks => format!("{text} ({remarks})"),
+    }
+}
+
+/// The groups that may explain the violation, the most likely first.
+fn suspects(timeline: &Timeline) -> Vec<Vec<&Thread>> {
+    let Some(violation) = &timeline.violation else { return Vec::new() };
+    let is_named = |it: &&Thread| mentions(&violation.detail, node_name(timeline, it));
+    let is_stuck = |it: &&Thread| it.idle.is_none_or(|idle| idle >= LONG_IDLE);
+    let mut groups = groups(timeline.threads.iter().filter(is_stuck), 1);
+    groups.retain(|group| {
+        let thread = group[0];
+        let has_pile = group.chunk_by(|a, b| a.node == b.node).any(|it| it.len() > PILE);
+        // The loops that a program starts by itself wait most of the time. A handler does not.
+        let is_deadlocked = violation.check == "deadlock" && group.iter().any(is_named);
+        let is_unusual = thread.origin.is_none() || has_pile || is_deadlocked;
+        thread.held_lock.is_some()
+            || thread.blockage <= Blockage::Send
+            || thread.blockage < Blockage::Outside && is_unusual
+    });
+    // A call is under way at most moments, so it matters only beside a thread that is stuck.
+    if groups.iter().all(|it| it[0].blockage == Blockage::Reply && it[0].held_lock.is_none()) {
+        groups.clear();
+    }
+    groups.sort_by_key(|group| {
+        // The message names a thread that is left waiting, and not the one that keeps it so.
+        let is_victim = place_of(group[0]).is_some_and(|it| mentions(&violation.detail, it));
+        let is_holder = group[0].held_lock.is_some();
+        (
+            !is_holder,
+            is_victim,
+            group[0].blockage,
+            !group.iter().any(is_named),
+            Reverse(group.len()),
+        )
+    });
+    groups
+}
+
+fn node_name<'a>(timeline: &'a Timeline, thread: &Thread) -> &'a str {
+    &timeline.lanes[thread.node.slot()].name
+}
+
+/// A sentence for each place at which threads may be stuck when the run fails.
+pub fn blocked(timeline: &Timeline) -> Vec<String> {
+    let groups = suspects(timeline);
+    // One of the threads that only queue up for a lock stands for the others.
+    let mut locks = BTreeSet::new();
+    let is_new = |group: &&Vec<&Thread>| match (&group[0].held_lock, &group[0].wanted_lock) {
+        (None, Some(lock)) => locks.insert(lock.clone()),
+        _ => true,
+    };
+    let shown = Vec::from_iter(groups.iter().filter(is_new).take(MOST_PLACES));
+    let sentence = |group: &Vec<&Thread>| {
+        let nodes = BTreeSet::from_iter(group.iter().map(|it| (it.node, node_name(timeline, it))));
+        let nodes = Vec::from_iter(nodes.into_iter().map(|it| it.1)).join(" ");
+        let Thread { stack, origin, noun, .. } = group[0];
+        let started = || format!("the {noun} from {}", origin.as_deref().unwrap_or_default());
+        format!("{nodes}: {} {}", stack.first().map_or_else(started, call_text), activity(group))
+    };
+    let more = (groups.len() > shown.len()).then(|| "`debug` shows further places.".to_owned());
+    shown.into_iter().map(sentence).chain(more).collect()
+}
+
+/// Whether the thread waits for a lock whose holder in turn waits for it.
+fn is_in_cycle(timeline: &Timeline, thread: &Thread) -> bool {
+    let holder_of = |waiter: &&Thread| {
+        let holder = waiter.holder?;
+        let mut neighbours = timeline.threads.iter().filter(|it| it.node == waiter.node);
+        neighbours.find(|it| it.number == Some(holder))
+    };
+    let holders = std::iter::successors(holder_of(&thread), holder_of);
+    holders.take(timeline.threads.len()).any(|it| std::ptr::eq(it, thread))
+}
+
+/// What the stacks prove, whichever check has noticed it.
+pub fn lesson(timeline: &Timeline) -> Option<&'static str> {
+    is_in_cycle(timeline, suspects(timeline).first()?[0]).then_some(
+        "This is a deadlock: the holders of these locks wait for each other, or one waits for \
+         itself. Take locks in the same order everywhere, and never take one that you hold.",
+    )
+}
+
+/// The line that keeps a server from running, and its role. Any thread may wait for a moment, so
+/// this needs a deadlock that a check has found, or a cycle of locks.
+pub(crate) fn stuck_line(timeline: &Timeline) -> Option<(&str, &'static str)> {
+    let FailedCheck { check, detail, .. } = timeline.violation.as_ref()?;
+    let is_deadlocked =
+        |it: &&Thread| check == "deadlock" && mentions(detail, node_name(timeline, it));
+    let mut threads = suspects(timeline).into_iter().flatten();
+    let thread = threads.find(|it| is_deadlocked(it) || is_in_cycle(timeline, it))?;
+    let place = place_of(thread)?;
+    match (&thread.held_lock, &thread.wanted_lock) {
+        (Some(_), _) => Some((place, "which waits while it holds a lock")),
+        (None, Some(lock)) => Some((lock, "which took a lock that is still held")),
+        (None, None) if thread.blockage == Blockage::Send && !mentions(detail, place) => {
+            Some((place, "which sends a message that nobody takes"))
+        }
+        (None, None) => None,
+    }
+}
+
+/// The stacks of one node. Threads with equal stacks appear once.
+pub fn stacks(timeline: &Timeline, lane: usize) -> Vec<String> {
+    let own = timeline.threads.iter().filter(|it| it.node.slot() == lane);
+    let lines_of = |group: Vec<&Thread>| {
+        let Thread { stack, origin, noun, .. } = group[0];
+        let mut lines = vec![format!("  A {noun} {}", activity(&group))];
+        lines.extend(stack.iter().map(|it| format!("      in {}", call_text(it))));
+        lines.extend(origin.iter().map(|it| format!("      started at {it}")));
+        lines
+    };
+    groups(own, usize::MAX).into_iter().flat_map(lines_of).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::NodeLane;
+    use labrpc::NodeId;
+
+    fn thread(line: u32, blockage: Blockage, [wanted, held]: [Option<u32>; 2]) -> Thread {
+        let place = |line| format!("a.go:{line}");
+        Thread {
+            node: NodeId(1),
+            noun: "goroutine",
+            // A lock is taken one line before its holder waits.
+            number: Some(line.into()),
+            holder: wanted.map(|it| u64::from(it) + 1),
+            blockage,
+            activity: "waits".into(),
+            stack: vec![Frame { function: "f".into(), place: Some(place(line)) }],
+            origin: Some(place(1)),
+            idle: None,
+            wanted_lock: wanted.map(place),
+            held_lock: held.map(place),
+        }
+    }
+
+    fn failed(check: &str, threads: &[Thread]) -> Timeline {
+        let mut timeline = Timeline::new("");
+        timeline.lanes.push(NodeLane { name: "S1".into(), ..NodeLane::default() });
+        timeline.violation = Some(FailedCheck {
+            check: check.into(),
+            detail: "S1 is stuck".into(),
+            ..FailedCheck::default()
+        });
+        timeline.add_threads(threads.iter());
+        timeline
+    }
+
+    #[test]
+    fn the_holder_of_a_lock_comes_first_however_many_wait_and_idle_loops_are_left_out() {
+        let mut threads = vec![thread(2, Blockage::Thread, [None, None])];
+        threads.extend((3..20).map(|line| thread(line, Blockage::Lock, [Some(30), None])));
+        threads.push(thread(31, Blockage::Outside, [None, Some(30)]));
+        let lines = blocked(&failed("progress", &threads));
+        assert_eq!(lines[0], "S1: f (a.go:31) waits, while it holds the lock from a.go:30");
+        assert_eq!(lines.len(), 3, "{lines:#?}");
+        assert_eq!(blocked(&failed("progress", &[thread(2, Blockage::Reply, [None; 2])])), [""; 0]);
+        assert_eq!(blocked(&failed("progress", &threads[..1])), [""; 0]);
+    }
+
+    #[test]
+    fn only_a_deadlock_or_a_cycle_of_locks_blames_a_line() {
+        let waiter = thread(11, Blockage::Lock, [Some(20), Some(10)]);
+        let line = |check, wanted| {
+            let threads = [waiter.clone(), thread(21, Blockage::Lock, [wanted, Some(20)])];
+            stuck_line(&failed(check, &threads)).map(|it| it.0.to_owned())
+        };
+        assert_eq!(line("progress", None), None);
+        assert_eq!(line("progress", Some(10)).as_deref(), Some("a.go:11"));
+        assert!(line("deadlock", None).is_some());
+        assert_eq!(
+            stuck_line(&failed("deadlock", &[thread(2, Blockage::Thread, [None; 2])])),
+            None
+        );
+        // One line can take several locks.
+        let ordered = Thread { holder: Some(5), ..thread(11, Blockage::Lock, [Some(10); 2]) };
+        assert_eq!(lesson(&failed("progress", &[ordered])), None);
+    }
+}
