@@ -7,7 +7,7 @@ use std::process::ExitCode;
 const FEATURES: [(&str, &str); 2] = [
     (
         "sim",
-        "list run hunt replay view explain shrink plan check-history compare report zoo \
+        "list run hunt replay view debug explain shrink plan check-history compare report zoo \
          course grade",
     ),
     ("net", "node cluster kv ring bench inspect completions man"),

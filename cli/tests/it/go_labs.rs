@@ -199,7 +199,8 @@ fn two_locks_in_opposite_orders_end_in_a_deadlock_that_names_both() {
     };
     let report = shell(home.path(), "\"$0\" run 4C --go go --max-failures 1 --no-save", 1);
     let words = Vec::from_iter(report.split_whitespace()).join(" ");
-    for function in ["RSM.Raft (go/kvraft1/rsm/rsm.go:", "RSM.reader (go/kvraft1/rsm/rsm.go:"] {
+    for function in ["RSM.Raft (go/kvraft1/rsm/rsm.go:", "KVServer.Snapshot (go/kvraft1/server.go:"]
+    {
         assert!(words.contains("VIOLATED deadlock") && words.contains(function), "{report}");
     }
     assert_eq!(words.matches("while it holds the lock from go/kvraft1/").count(), 2, "{report}");

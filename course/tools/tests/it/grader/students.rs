@@ -44,7 +44,7 @@ fn feedback_on_a_forgotten_vote_fits_part_3a_and_its_commands_can_be_pasted() {
         assert_eq!(output.status.code(), Some(line.contains("-- replay").into()), "{output:?}");
         pasted += 1;
     }
-    assert_eq!(pasted, 5);
+    assert_eq!(pasted, 6);
 }
 
 /// The archive has what `course new` of that release wrote, without the kit and the book. The
