@@ -7,14 +7,14 @@ impl World {
     /// Called before an effect of a node. Returns `false` if the effect must not happen, because
     /// the node is down or crashes here.
     #[inline(always)]
-    pub fn before_effect(&mut self, boot_id: BootId, effect: Effect, on: &str) -> bool {
+    pub(super) fn before_effect(&mut self, boot_id: BootId, effect: Effect, on: &str) -> bool {
         self.is_running(boot_id) && !self.crashes_at(CrashTiming::Before, boot_id, effect, on)
     }
 
     /// Called after an effect of a node. Returns `false` if the operation must not return, because
     /// the node crashed.
     #[inline(always)]
-    pub fn after_effect(&mut self, boot_id: BootId, effect: Effect, on: &str) -> bool {
+    pub(super) fn after_effect(&mut self, boot_id: BootId, effect: Effect, on: &str) -> bool {
         self.run_commands();
         !self.crashes_at(CrashTiming::After, boot_id, effect, on) && self.is_running(boot_id)
     }
@@ -62,7 +62,7 @@ impl World {
         true
     }
 
-    pub fn add_crash_point(&mut self, point: Option<CrashPoint>) {
+    pub(super) fn add_crash_point(&mut self, point: Option<CrashPoint>) {
         match point {
             Some(point) => self.crash_points.push((point, 0)),
             None => self.crash_points.clear(),

@@ -23,7 +23,7 @@ pub(super) struct Wait {
 }
 
 impl Wait {
-    pub fn here(blockage: Blockage, what: String) -> Wait {
+    pub(super) fn here(blockage: Blockage, what: String) -> Wait {
         Wait { blockage, what, trace: Backtrace::force_capture() }
     }
 }

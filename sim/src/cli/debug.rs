@@ -14,7 +14,7 @@ use std::path::{Component, Path, PathBuf};
 use timeline::{Timeline, shown_source, threads};
 
 #[derive(clap::Args)]
-pub struct DebugArgs {
+pub(super) struct DebugArgs {
     /// Scenario, plan or failure directory to inspect.
     what: String,
     #[command(flatten)]
@@ -49,7 +49,7 @@ struct StoppedRun<'a> {
     inspection: &'a Inspection,
 }
 
-pub fn debug(suites: &[Suite], args: &DebugArgs) -> Result<u8, Usage> {
+pub(super) fn debug(suites: &[Suite], args: &DebugArgs) -> Result<u8, Usage> {
     let run = args.source.choose(suites, &args.what)?;
     if args.at == Some(0) {
         return Err(Usage("there is no event e0; the first one is e1".into()));

@@ -34,12 +34,12 @@ pub(super) struct GuestInspection {
 }
 
 impl GuestInspection {
-    pub fn is_dumping(&self) -> bool {
+    pub(super) fn is_dumping(&self) -> bool {
         self.dump.is_some()
     }
 
     /// Takes the output of a guest whose run has ended.
-    pub fn write(&mut self, bytes: &[u8]) {
+    pub(super) fn write(&mut self, bytes: &[u8]) {
         if let Some(dump) = self.dump.as_mut().filter(|it| it.len() < MAX_DUMP_BYTES) {
             dump.extend(bytes);
         }
@@ -110,7 +110,7 @@ async fn throw(caller: &mut Caller<'_, GuestHost>) -> Option<i32> {
 }
 
 /// Returns the module with what [`throw`] needs. `None` unless it is Go's, and has its names.
-pub fn with_inspection_exports(module: &[u8]) -> Option<Vec<u8>> {
+pub(crate) fn with_inspection_exports(module: &[u8]) -> Option<Vec<u8>> {
     let payloads = Parser::new(0).parse_all(module).collect::<Result<Vec<_>, _>>().ok()?;
     let throw = payloads.iter().find_map(|payload| {
         let Payload::CustomSection(section) = payload else { return None };

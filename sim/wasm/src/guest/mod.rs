@@ -23,7 +23,7 @@ pub use channel::{GuestChannel, GuestFrame, GuestInput};
 pub use control::{FailpointAction, INJECTED_ERROR, ProcessControl};
 pub use failure::{ENDLESS_LOOP, GUEST_CHECKS, GuestFailure, MEMORY_LIMIT};
 pub use imports::link;
-pub use inspection::with_inspection_exports;
+pub(crate) use inspection::with_inspection_exports;
 pub use machine::GuestMachine;
 pub use metadata::FileMetadata;
 pub use probes::{DATA_RACE, GuestProbes};
