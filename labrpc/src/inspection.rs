@@ -42,8 +42,10 @@ pub enum Blockage {
     Thread,
     /// The reply to a call.
     Reply,
-    /// A timer, a message or the disk, or nothing at all.
+    /// A timer, a message, the disk, or its turn.
     Outside,
+    /// Nothing: the run has stopped in the middle of its work.
+    Running,
 }
 
 /// A call on a stack.

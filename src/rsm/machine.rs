@@ -3,7 +3,7 @@
 use super::sessions::{ApplyOutcome, SessionId};
 use crate::engine::table::AnyTable;
 pub use crate::engine::types::Malformed;
-use labrpc::{Event, Index, Tuning};
+use labrpc::{Event, Index, SourceLine, Tuning};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fmt::{self, Debug};
@@ -76,6 +76,12 @@ pub trait StateMachine: Debug + Send + Sized + 'static {
     /// Drains the events emitted since the last call. They are not replicated state.
     fn take_events(&mut self) -> Vec<Event> {
         Vec::new()
+    }
+
+    /// Implement this instead of [`take_events`](Self::take_events) if traces are to show the line
+    /// that has caused each event.
+    fn take_located_events(&mut self) -> Vec<(Event, Option<SourceLine>)> {
+        self.take_events().into_iter().map(|event| (event, None)).collect()
     }
 
     /// Answers a query from the current state.

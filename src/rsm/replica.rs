@@ -11,7 +11,7 @@ use crate::engine::table::AnyTable;
 use crate::engine::types::{Batch, Checkpoint, Label, TableId};
 use crate::engine::view::ReadView;
 use bytes::Bytes;
-use labrpc::{Event, Index, Term, Tuning};
+use labrpc::{Event, Index, SourceLine, Term, Tuning};
 use serde::{Deserialize, Serialize};
 use std::ops::Bound;
 use std::sync::Arc;
@@ -234,10 +234,11 @@ impl<M: StateMachine> Replica<M> {
     }
 
     /// Drains the events of the service since the last call.
-    pub fn take_events(&mut self) -> Vec<Event> {
-        let mut events = self.machine.take_events();
+    pub fn take_events(&mut self) -> Vec<(Event, Option<SourceLine>)> {
+        let mut events = self.machine.take_located_events();
         let evicted = self.sessions.take_evicted().into_iter();
-        events.extend(evicted.map(|id| Event::SessionEvicted { session: id.0, shard: None }));
+        events
+            .extend(evicted.map(|id| (Event::SessionEvicted { session: id.0, shard: None }, None)));
         events
     }
 

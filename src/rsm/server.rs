@@ -498,7 +498,9 @@ impl<M: StateMachine> Driver<M> {
         let read_before = self.replica.row_bytes();
         let outcome = self.replica.try_apply(id.index, command.map_or(&[], |command| command))?;
         self.replica.view().check()?;
-        self.env.emit_all(&self.replica.take_events());
+        for (event, source) in self.replica.take_events() {
+            self.env.emit_from(&event, source);
+        }
         self.observe(|replica| Observation::Applied {
             index: id.index,
             term: id.term,

@@ -43,7 +43,7 @@ impl ShardKv {
         let group = self.config.group.0;
         let config = next.num.0;
         let owners = next.shards.iter().map(|owner| owner.map(|group| group.0)).collect();
-        self.events.push(Event::ConfigAdopted { group, config, owners });
+        self.add_event(Event::ConfigAdopted { group, config, owners });
         for shard in (0..next.shards.len() as u32).map(ShardId) {
             let old_owner = previous.owner(shard);
             let new_owner = next.owner(shard);
@@ -193,15 +193,17 @@ impl ShardKv {
         GroupReply::Changed(deleted)
     }
 
+    #[track_caller]
     fn emit(&mut self, shard: ShardId, change: ShardChange) {
         let group = self.config.group.0;
         let config = self.current.num.0;
-        self.events.push(Event::Shard { group, shard: shard.0, config, change });
+        self.add_event(Event::Shard { group, shard: shard.0, config, change });
     }
 
+    #[track_caller]
     fn emit_deleted(&mut self, shard: ShardId, config: ConfigNum) {
         let group = self.config.group.0;
         let change = ShardChange::Deleted;
-        self.events.push(Event::Shard { group, shard: shard.0, config: config.0, change });
+        self.add_event(Event::Shard { group, shard: shard.0, config: config.0, change });
     }
 }

@@ -24,7 +24,7 @@ use crate::rsm::machine::{
     CommandInfo, LockedQuery, Malformed, OwnSessions, StateMachine, Tables, TooLarge,
 };
 use crate::shardmaster::types::{ConfigNum, GroupId, ShardConfig, ShardId, shard_of};
-use labrpc::{Event, Index, Tuning};
+use labrpc::{Event, Index, SourceLine, Tuning};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The state of a group.
@@ -53,10 +53,15 @@ pub struct ShardKv {
     /// See [`GroupCommand::Upgrade`].
     pub(super) is_upgraded: bool,
     /// Events for observers; not replicated state.
-    pub(super) events: Vec<Event>,
+    pub(super) events: Vec<(Event, Option<SourceLine>)>,
 }
 
 impl ShardKv {
+    #[track_caller]
+    pub(super) fn add_event(&mut self, event: Event) {
+        self.events.push((event, Some(std::panic::Location::caller())));
+    }
+
     /// The last adopted configuration.
     pub fn current(&self) -> &ShardConfig {
         &self.current
@@ -179,7 +184,7 @@ impl StateMachine for ShardKv {
         Some(self)
     }
 
-    fn take_events(&mut self) -> Vec<Event> {
+    fn take_located_events(&mut self) -> Vec<(Event, Option<SourceLine>)> {
         std::mem::take(&mut self.events)
     }
 

@@ -47,7 +47,7 @@ impl ShardKv {
     ) -> T {
         let result = self.owned.change(&shard, |owned| {
             let result = change(owned);
-            self.events.extend(owned.take_events(shard));
+            self.events.extend(owned.take_events(shard).map(|event| (event, None)));
             result
         });
         self.track(shard);

@@ -109,6 +109,15 @@ fn both_kinds_of_report_show_a_failed_sync_and_what_a_power_failure_has_lost() {
 }
 
 #[test]
+#[cfg(feature = "zoo")]
+fn a_mistake_of_a_state_machine_is_not_blamed_on_raft_or_on_the_server() {
+    let home = tempfile::tempdir().unwrap();
+    let run = "replay shard-write-behind-a-configuration --bug serve-after-handoff";
+    let report = expect(home.path(), run, 1, &["reply-matches-log", "FROZEN", "handoff.rs:"]);
+    assert!(!report.contains("--> src/raft") && !report.contains("--> src/rsm"), "{report}");
+}
+
+#[test]
 fn a_go_struct_shows_its_arrays_and_maps_with_the_lines_that_wrote_them() {
     let fields = "type Raft struct { tally [3]int; shards [2]struct{ keys map[string][]int }";
     let answer = "\treturn rf.currentTerm, rf.role == leader";

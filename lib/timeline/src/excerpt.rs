@@ -10,6 +10,17 @@ use crate::places::{first_place, is_foreign, split};
 use crate::threads::stuck_line;
 use crate::{Causality, EventKind, FailedCheck, Timeline, TimelineEvent, story};
 
+/// The checks that judge which entries a server applies, as opposed to what they do.
+const OF_LOGS: [&str; 7] = [
+    "acked-survives",
+    "apply-order",
+    "committed-immutable",
+    "index-order",
+    "slot-agreement",
+    "slot-durability",
+    "slot-order",
+];
+
 /// A line of source, and the event that it belongs to.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Excerpt {
@@ -99,6 +110,11 @@ fn deciding_events(timeline: &Timeline, violation: &FailedCheck) -> Vec<(usize, 
         word.starts_with(char::is_numeric) && word.trim_end_matches([',', ';']).ends_with('s')
     };
     if words.windows(2).any(|it| ["for", "within", "after"].contains(&it[0]) && is_span(it[1])) {
+        return Vec::new();
+    }
+    // Raft's steps towards an entry are not to blame for what a service does with it.
+    let is_of_service = !OF_LOGS.contains(&&*violation.check);
+    if is_of_service && events[violation.event].sets("applied").is_some() {
         return Vec::new();
     }
     let mut step = Vec::from_iter(causality.step(violation.event));

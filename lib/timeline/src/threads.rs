@@ -33,7 +33,7 @@ fn groups<'a>(threads: impl Iterator<Item = &'a Thread>, depth: usize) -> Vec<Ve
     for it in threads {
         let stack = &it.stack[..depth.min(it.stack.len())];
         let origin = it.origin.as_ref().filter(|_| stack.len() < depth);
-        let rank = (it.held_lock.is_none(), it.blockage);
+        let rank = (it.blockage != Blockage::Running, it.held_lock.is_none(), it.blockage);
         let key = (rank, stack, origin, &it.activity, &it.wanted_lock, &it.held_lock);
         groups.entry(key).or_default().push(it);
     }

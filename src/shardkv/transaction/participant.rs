@@ -249,8 +249,9 @@ impl ShardKv {
         self.change_shard(shard, |owned| owned.locks.insert(entry.id, plan, stage, entry.index));
     }
 
+    #[track_caller]
     fn report(&mut self, TxnId { session, seq }: TxnId, shard: ShardId, stage: PartStage) {
-        self.events.push(Event::TransactionPart { id: [session.0, seq], shard: shard.0, stage });
+        self.add_event(Event::TransactionPart { id: [session.0, seq], shard: shard.0, stage });
     }
 }
 

@@ -139,7 +139,7 @@ fn a_replica_reports_each_evicted_session_once() {
     let register = labgob::encode(&LogCommand::<u64>::Register { capacity: 1 }).unwrap();
     replica.apply(Index(1), &register);
     replica.apply(Index(2), &register);
-    assert_eq!(replica.take_events(), [Event::SessionEvicted { session: 1, shard: None }]);
+    assert_eq!(replica.take_events(), [(Event::SessionEvicted { session: 1, shard: None }, None)]);
     assert!(replica.take_events().is_empty());
 }
 

@@ -17,19 +17,29 @@ pub fn find_divergence(states: &RingStates) -> Option<String> {
             return Some(format!("{node} and {first} know different members"));
         }
         for (peer, known) in &state.members {
-            let theirs = states.get(peer).and_then(|state| state.members.get(node));
             if known.is_moving {
                 return Some(format!("{node} knows of an unfinished move of {peer}"));
             } else if known.is_dead {
                 return Some(format!("{node} believes that {peer} is dead"));
-            } else if theirs.is_some_and(|theirs| theirs.merkle_root != known.merkle_root) {
-                return Some(format!("the Merkle roots of {node} and {peer} differ"));
             }
         }
     }
+    // A key says more than the Merkle roots that differ because of it.
     let mut copies =
         states.iter().flat_map(|(node, state)| state.keys.iter().map(move |it| (node, it)));
-    copies.find_map(|(node, (key, copy))| find_difference(states, *node, key, copy))
+    let difference =
+        copies.find_map(|(node, (key, copy))| find_difference(states, *node, key, copy));
+    difference.or_else(|| find_different_roots(states))
+}
+
+fn find_different_roots(states: &RingStates) -> Option<String> {
+    states.iter().find_map(|(node, state)| {
+        let (peer, _) = state.members.iter().find(|(peer, known)| {
+            let theirs = states.get(peer).and_then(|state| state.members.get(node));
+            theirs.is_some_and(|theirs| theirs.merkle_root != known.merkle_root)
+        })?;
+        Some(format!("the Merkle roots of {node} and {peer} differ"))
+    })
 }
 
 fn find_difference(

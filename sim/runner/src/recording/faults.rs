@@ -26,6 +26,9 @@ impl LastingFaults {
             (node, kind, vec![StateChange::set(field, value)])
         };
         let (node, kind, changes) = match *command {
+            Cut { from, to } if from.is_empty() || to.is_empty() => {
+                (lab, EventKind::Detail, vec![])
+            }
             Cut { from, to } => (lab, Fault, self.relink(plan, from, |cut| cut.or(to))),
             Heal { from, to } => (lab, Recover, self.relink(plan, from, |cut| cut.minus(to))),
             AddRule(_) => (lab, Fault, vec![]),

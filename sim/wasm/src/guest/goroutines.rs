@@ -92,7 +92,8 @@ fn calls(stack: &str) -> Vec<Call<'_>> {
 fn activity(state: &str, library: &[Call<'_>]) -> (Blockage, String) {
     let is_in = |name: &str| library.iter().any(|it| it.0.contains(name));
     let (blockage, text) = match state {
-        "running" | "runnable" => (Blockage::Outside, "is running"),
+        "running" => (Blockage::Running, "is running"),
+        "runnable" => (Blockage::Outside, "is ready to run"),
         _ if is_in("(*ClientEnd).Call(") || is_in("net/rpc.(*Client).Call(") => {
             (Blockage::Reply, "waits for a reply")
         }

@@ -52,7 +52,9 @@ func studentLine() string {
 
 // shortName gives each file one name, however the program has spelled its path.
 func shortName(name string) string {
-	if !path.IsAbs(name) {
+	if name == "" {
+		return name
+	} else if !path.IsAbs(name) {
 		name = path.Join(directory, name)
 	}
 	name = path.Clean(name)
