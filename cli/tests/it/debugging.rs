@@ -86,7 +86,7 @@ fn the_guide_leads_from_a_failure_to_its_cause() {
             );
         }
     }
-    assert_eq!(commands, 3);
+    assert_eq!(commands, 4);
 }
 
 #[test]
@@ -163,7 +163,7 @@ fn a_page_is_the_same_each_time_and_runs_can_be_compared() {
 fn requests_that_make_no_sense_are_refused() {
     for (command, reason) in [
         ("explain backup", "the run passes"),
-        ("explain backup --forks 3", "use 500"),
+        ("explain backup --forks 3", "use 180"),
         ("view backup --against", "no planted bug"),
         ("view backup --against backup --format json", "only a page"),
         ("view missing.jsonl", "cannot read"),

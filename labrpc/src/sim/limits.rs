@@ -45,6 +45,8 @@ pub struct Counters {
     pub bytes_sent: u64,
     /// Executed disk operations, including failed ones.
     pub disk_ops: u64,
+    /// What the nodes [have counted](super::count_instructions). Only the final counters have it.
+    pub instructions: u64,
 }
 
 /// Why a run ended before its main task completed.

@@ -80,7 +80,7 @@ pub use observe::{
 };
 pub use output::print;
 pub(crate) use probe::current_env;
-pub use probe::{Activity, RunProbe, within};
+pub use probe::{Activity, RunProbe, count_instructions, within};
 pub use rule::{MessageAction, NodeSet, Rule};
 pub use view::View;
 
@@ -98,6 +98,7 @@ use std::future::{Future, poll_fn};
 use std::hash::Hash;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::task::{Context, Poll};
 use std::time::Duration;
 pub(crate) use world::BootId;
@@ -252,7 +253,10 @@ async fn finish(
         outcome,
         observer: world.take_hook(),
         digest: world.digest(),
-        counters: world.counters,
+        counters: Counters {
+            instructions: shared.probe.instructions.load(Relaxed),
+            ..world.counters
+        },
         elapsed: Duration::from_nanos(world.now),
     }
 }

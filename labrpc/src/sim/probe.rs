@@ -77,6 +77,11 @@ pub(super) fn with_current<T>(look: impl FnOnce(&RunProbe) -> T) -> Option<T> {
     CURRENT.try_with(|current| current.borrow().as_deref().map(look)).ok().flatten()
 }
 
+/// Adds the work of a program whose instructions are counted to the run's counters.
+pub fn count_instructions(count: u64) {
+    with_current(|probe| probe.instructions.fetch_add(count, Relaxed));
+}
+
 /// `None` in a task of the driver, and if this thread executes no run.
 pub(crate) fn current_env() -> Option<Env> {
     with_current(|probe| {
@@ -94,6 +99,7 @@ pub struct RunProbe {
     /// Each boot, in the order of madsim's nodes.
     pub(super) boots: Mutex<Vec<(madsim::task::NodeId, Env)>>,
     pub(super) traffic: Mutex<TrafficSamples>,
+    pub(super) instructions: AtomicU64,
     polls: AtomicU64,
     events: AtomicU64,
     is_running: AtomicBool,

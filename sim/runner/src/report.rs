@@ -9,6 +9,8 @@ use sim_check::lin::{self, Verdict};
 use sim_model::system::Wording;
 use sim_oracle::Violation;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+use std::time::Duration;
 use timeline::text::TraceLevel;
 use timeline::{FailedCheck, Timeline};
 
@@ -49,6 +51,8 @@ pub struct RunReport {
     pub digest: u64,
     /// The number of events.
     pub events: u64,
+    /// The number of instructions that programs in WebAssembly have executed.
+    pub instructions: u64,
     /// The number of delivered messages.
     pub messages: u64,
     /// The number of bytes sent.
@@ -90,6 +94,17 @@ impl RunReport {
         self.not_checked.retain(|check| wording.can_have(check));
         self.unreached = self.unreached.into_iter().map(|it| wording.sentence(it)).collect();
         self
+    }
+
+    /// About the CPU time of the run on an ordinary core. It is estimated from the counters, and so
+    /// is the same on each machine.
+    pub fn cost(&self) -> Duration {
+        Duration::from_nanos(500 * self.events + self.instructions / 2)
+    }
+
+    /// How many such runs [cost](Self::cost) this time, within the limits of `runs`.
+    pub fn runs_within(&self, time: Duration, runs: RangeInclusive<u64>) -> u64 {
+        (time.div_duration_f64(self.cost()) as u64).clamp(*runs.start(), *runs.end())
     }
 
     /// The violation, if a check failed.

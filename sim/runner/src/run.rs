@@ -185,6 +185,7 @@ fn report(plan: &Plan, omitted: Vec<&'static str>, finished: Finished<Notes>) ->
         unreached: notes.unreached,
         digest,
         events: counters.events,
+        instructions: counters.instructions,
         messages: counters.messages_delivered,
         bytes: counters.bytes_sent,
         virtual_nanos: stamp.at.nanos(),

@@ -1,7 +1,7 @@
 //! `explain`: finds the point of no return of a failing run.
 
 use super::source::{SourceArgs, protect};
-use super::{INCONCLUSIVE, OK, Usage, jobs, show, write};
+use super::{DEFAULT_COST, INCONCLUSIVE, OK, Usage, jobs, show, write};
 use crate::explain::{self, ExplainError, ExplainOptions, MIN_FORKS, explanation_text};
 use crate::scenario::Suite;
 use std::io::IsTerminal;
@@ -15,9 +15,10 @@ pub struct ExplainArgs {
     #[command(flatten)]
     source: SourceArgs,
     /// Maximum number of times to fork the run when estimating how likely it is to fail. With more
-    /// forks, the command can detect smaller changes in that probability.
-    #[arg(long, default_value_t = 1_500, value_name = "N")]
-    forks: usize,
+    /// forks, the command can detect smaller changes in that probability [default: 1500, or as few
+    /// as 180 if runs are slow].
+    #[arg(long, value_name = "N")]
+    forks: Option<usize>,
     /// Number of threads to use. This does not affect the result [default: the number of cores].
     #[arg(long)]
     jobs: Option<usize>,
@@ -34,15 +35,17 @@ const MAX_FORKS: usize = 10_000_000;
 pub fn explain(suites: &[Suite], args: &ExplainArgs) -> Result<u8, Usage> {
     let run = args.source.choose(suites, &args.what)?;
     args.out.iter().try_for_each(|out| protect(&args.what, out))?;
-    if !(MIN_FORKS..=MAX_FORKS).contains(&args.forks) {
-        return Err(Usage(format!("--forks is {}; use {MIN_FORKS} to {MAX_FORKS}", args.forks)));
+    if let Some(forks) = args.forks.filter(|it| !(MIN_FORKS..=MAX_FORKS).contains(it)) {
+        return Err(Usage(format!("--forks is {forks}; use {MIN_FORKS} to {MAX_FORKS}")));
     }
-    let options =
-        ExplainOptions { forks: args.forks, jobs: jobs(args.jobs)?, hang_after: run.timeout };
+    let jobs = jobs(args.jobs)?;
     let report = match run.record() {
         Ok(report) => report,
         Err(stuck) => return Ok(run.report_hang(&stuck)),
     };
+    let usual = report.runs_within(DEFAULT_COST, MIN_FORKS as u64..=1_500) as usize;
+    let forks = args.forks.unwrap_or(usual);
+    let options = ExplainOptions { forks, jobs, hang_after: run.timeout };
     let timeline = report.timeline();
     let Some(violation) = &timeline.violation else {
         return Err(Usage(format!("{}: {}", timeline.title, ExplainError::Passes)));
@@ -56,7 +59,7 @@ pub fn explain(suites: &[Suite], args: &ExplainArgs) -> Result<u8, Usage> {
         ));
     }
     if std::io::stderr().is_terminal() {
-        userio::errln!("Forking the run up to {} times...\n", args.forks);
+        userio::errln!("Forking the run up to {forks} times...\n");
     }
     let explanation = match explain::explain(&run.suite.system, &run.plan, &timeline, options) {
         Ok(explanation) => explanation,

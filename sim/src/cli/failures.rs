@@ -15,6 +15,7 @@ use crate::scenario::Suite;
 use crate::shrink::{self, Size, runner_of_command};
 use sim_triage::saved::{FailureDirectory, PAGE_FILE, PLAN_FILE, SHRUNK_FILE, STACKS_FILE};
 use std::io;
+use std::ops::RangeInclusive;
 use std::path::Path;
 use std::time::Duration;
 use timeline::FaultCounts;
@@ -29,8 +30,11 @@ const STORY_FILE: &str = "story.txt";
 const MAX_SAVED: usize = 10;
 /// If repetitions do not end a campaign, it names this many runs of each failure.
 const MAX_REPETITIONS: usize = 3;
-const SHRINK_RUNS: u64 = 300;
-const SHRINK_TIME: Duration = Duration::from_secs(5);
+/// A saved failure is shrunk with the runs that [cost](RunReport::cost) this time.
+const SHRINK_COST: Duration = Duration::from_secs(10);
+const SHRINK_RUNS: RangeInclusive<u64> = 20..=300;
+/// Native code can compute far longer than its events suggest.
+const SHRINK_TIME: Duration = Duration::from_secs(120);
 
 /// The option that selects the long report.
 #[derive(clap::Args)]
@@ -303,7 +307,7 @@ impl FailureStore<'_> {
         }
         let options = shrink::Options {
             jobs: self.jobs,
-            budget: SHRINK_RUNS,
+            budget: report.runs_within(SHRINK_COST, SHRINK_RUNS),
             time: Some(SHRINK_TIME),
             hang_after: self.timeout,
             quiet: true,
@@ -322,7 +326,7 @@ impl FailureStore<'_> {
     }
 }
 
-/// A slow system may not finish a single smaller run in [`SHRINK_TIME`].
+/// A short search may find no smaller plan at all.
 fn has_same_parts(shrunk: &Plan, original: &Plan) -> bool {
     Size::of(shrunk) == Size::of(original)
         && (&shrunk.operators, &shrunk.lock_delays) == (&original.operators, &original.lock_delays)

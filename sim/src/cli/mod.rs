@@ -45,6 +45,9 @@ pub use crate::check_history::output::{INCONCLUSIVE, OK, USAGE, VIOLATION};
 /// Exit code: Ctrl-C ended `run` or `hunt`.
 pub const INTERRUPTED: u8 = campaign::INTERRUPTED;
 
+/// What the runs of `shrink` or `explain` [cost](crate::runner::RunReport::cost) by default.
+const DEFAULT_COST: std::time::Duration = std::time::Duration::from_secs(180);
+
 /// The exit codes, as the help describes them.
 const EXIT_CODES: &str = "\
 Exit codes:

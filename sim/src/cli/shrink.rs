@@ -2,7 +2,7 @@
 
 use super::source::{ChosenRun, SourceArgs, plan_file};
 use super::terminal::plain_screen;
-use super::{INCONCLUSIVE, OK, Usage, VIOLATION, program, show};
+use super::{DEFAULT_COST, INCONCLUSIVE, OK, Usage, VIOLATION, program, show};
 use crate::campaign::{
     Finding, Job, ReportStyle, RunCommands, format_count, record_last_run, run_watched,
 };
@@ -31,9 +31,9 @@ pub struct ShrinkArgs {
     /// Number of threads to use. This does not affect the result [default: the number of cores].
     #[arg(long)]
     jobs: Option<usize>,
-    /// Stop the search after this many runs.
-    #[arg(long, default_value_t = 3_000, value_name = "RUNS")]
-    budget: u64,
+    /// Stop the search after this many runs [default: 3000, or as few as 100 if runs are slow].
+    #[arg(long, value_name = "RUNS")]
+    budget: Option<u64>,
     /// Stop the search after this time, such as 30s or 5m. The result then depends on the speed of
     /// the machine.
     #[arg(long = "for", value_name = "TIME", value_parser = time)]
@@ -65,12 +65,19 @@ pub fn shrink(suites: &[Suite], args: &ShrinkArgs) -> Result<u8, Usage> {
             out.display()
         )));
     }
-    let options = options(args, timeout)?;
-    if let Err(stuck) = record_last_run(&suite.system, &plan, timeout) {
-        show(stuck.report(&commands, Some(plain_screen())));
-        show("\nOnly a run that violates a check can be shrunk.\n");
-        return Ok(INCONCLUSIVE);
+    if args.jobs == Some(0) || args.budget == Some(0) {
+        return Err(Usage("--jobs 0 and --budget 0 run nothing; use at least 1".into()));
     }
+    let budget = match record_last_run(&suite.system, &plan, timeout) {
+        Ok(run) => args.budget.unwrap_or(run.runs_within(DEFAULT_COST, 100..=3_000)),
+        Err(stuck) => {
+            show(stuck.report(&commands, Some(plain_screen())));
+            show("\nOnly a run that violates a check can be shrunk.\n");
+            return Ok(INCONCLUSIVE);
+        }
+    };
+    let (jobs, time) = (super::jobs(args.jobs)?, args.duration);
+    let options = Options { jobs, budget, time, hang_after: timeout, quiet: args.quiet };
     let started = Instant::now();
     let mut runner =
         runner_of_command(&suite.system, &plan, options).map_err(|error| match error {
@@ -100,19 +107,6 @@ pub fn shrink(suites: &[Suite], args: &ShrinkArgs) -> Result<u8, Usage> {
         &super::suggest::check_names(suites),
         &ShrunkFile { out: &out, before: &plan, violation: &violation, timeout, taken, early_end },
     )
-}
-
-fn options(args: &ShrinkArgs, hang_after: Duration) -> Result<Options, Usage> {
-    if args.jobs == Some(0) || args.budget == 0 {
-        return Err(Usage("--jobs 0 and --budget 0 run nothing; use at least 1".into()));
-    }
-    Ok(Options {
-        jobs: super::jobs(args.jobs)?,
-        budget: args.budget,
-        time: args.duration,
-        hang_after,
-        quiet: args.quiet,
-    })
 }
 
 /// The default file for the smaller plan.

@@ -2,7 +2,7 @@
 
 use super::{INCONCLUSIVE, OK, Usage, show, suggest, write};
 use crate::campaign::Options;
-use crate::explain::{ExplainOptions, MIN_FORKS};
+use crate::explain::ExplainOptions;
 use crate::scenario::{Origin, Suite};
 use crate::system::BugInfo;
 use crate::zoo::{
@@ -71,11 +71,8 @@ pub fn zoo(suites: &[Suite], args: &ZooArgs) -> Result<u8, Usage> {
             cells
                 .push(measure(suite, &bug, column, &limits, &options, &mut cache).map_err(failed)?);
         }
-        let effort = ExplainOptions {
-            forks: 2 * MIN_FORKS,
-            jobs: options.jobs,
-            hang_after: options.hang_after,
-        };
+        let effort =
+            ExplainOptions { forks: 1_000, jobs: options.jobs, hang_after: options.hang_after };
         let distance = if args.quick || args.only_hunt {
             JumpDistance::NotMeasured
         } else {

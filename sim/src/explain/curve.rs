@@ -89,6 +89,17 @@ mod tests {
     }
 
     #[test]
+    fn the_smallest_budget_finds_a_jump_from_no_failure_to_all() {
+        let mut sample = |event, numbers: Range<usize>| {
+            let (futures, failing) = (numbers.len(), numbers.filter(|_| event >= 4_711).count());
+            Ok::<_, ()>(CurvePoint { event, futures, failing, other: 0 })
+        };
+        let mut jump = |forks: usize| measure(0..=20_000, forks * 2 / 5, &mut sample).unwrap().jump;
+        assert_eq!(jump(180).map(|[_, after]| after.event), Some(4_711));
+        assert!(jump(179).is_none());
+    }
+
+    #[test]
     fn a_danger_that_passes_is_not_the_jump() {
         let fails = |event, number: usize| {
             (4_000..6_000).contains(&event) || event >= 12_345 && !number.is_multiple_of(4)

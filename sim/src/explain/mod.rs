@@ -21,8 +21,8 @@ use labrpc::sim::Fork;
 use std::time::Duration;
 use timeline::{Explanation, Timeline};
 
-/// Fewer forks could not tell a jump from chance.
-pub const MIN_FORKS: usize = 500;
+/// Fewer forks could not tell even a jump from 0 % to 100 % from chance.
+pub const MIN_FORKS: usize = 180;
 
 /// The effort of an explanation.
 #[derive(Clone, Copy, Debug)]

@@ -10,13 +10,10 @@ use sim_triage::{Finding, Job};
 use std::time::Duration;
 use timeline::text::Screen;
 
-const SHRINKING: Options = Options {
-    jobs: 1,
-    budget: 300,
-    time: Some(Duration::from_secs(30)),
-    hang_after: HANG_AFTER,
-    quiet: true,
-};
+/// The runs of a search have about this many events together, which take half a minute.
+const SHRINK_EVENTS: u64 = 1_200_000;
+/// A service can compute far longer than its events suggest.
+const SHRINK_TIME: Duration = Duration::from_secs(300);
 /// Two runs that can differ may be equal by chance.
 const COMPARISONS: usize = 5;
 
@@ -25,8 +22,9 @@ pub(super) fn failure(runs: &Runs, plan: &Plan, run: FinishedRun) -> Result<Stri
     let (shrunk, run) = match runs.test.options.is_without_replay {
         true => (plan.clone(), run),
         false => {
+            let budget = (SHRINK_EVENTS / run.summary.events.max(1)).clamp(20, 300);
             let violation = run.summary.violation.map(|it| it.detail).unwrap_or_default();
-            smallest(runs, plan)?.ok_or_else(|| lost_failure(&violation))?
+            smallest(runs, plan, budget)?.ok_or_else(|| lost_failure(&violation))?
         }
     };
     Ok(format!(
@@ -39,10 +37,12 @@ pub(super) fn failure(runs: &Runs, plan: &Plan, run: FinishedRun) -> Result<Stri
 }
 
 /// `None` if not even the original plan fails again.
-fn smallest(runs: &Runs, plan: &Plan) -> Result<Option<(Plan, FinishedRun)>, String> {
+fn smallest(runs: &Runs, plan: &Plan, budget: u64) -> Result<Option<(Plan, FinishedRun)>, String> {
     let own = runs.clone();
     let execute = move |plan: &Plan| Some(own.attempt(plan, Detail::Summary).ok()?.summary);
-    let runner = Runner::with(&runs.test.suite.system, Box::new(execute), plan, SHRINKING);
+    let time = Some(SHRINK_TIME);
+    let options = Options { jobs: 1, budget, time, hang_after: HANG_AFTER, quiet: true };
+    let runner = Runner::with(&runs.test.suite.system, Box::new(execute), plan, options);
     let shrunk = runner.ok().map(|mut runner| shrink(plan, &mut runner));
     for plan in shrunk.into_iter().chain([plan.clone()]) {
         let run = runs.run(&plan, Detail::Report)?;

@@ -7,6 +7,7 @@ use super::repair::repaired;
 use super::{groups, operators, reset, times};
 use labrpc::sim::SimDuration;
 use sim_model::plan::Plan;
+use std::mem::discriminant;
 
 /// Decides which plans fail.
 pub trait Tester {
@@ -68,6 +69,9 @@ impl Search<'_> {
         }
         self.operators(guard);
         self.lock_delays();
+        if guard.allows_fault_removal(&self.plan) {
+            self.edits("kinds of faults", without_each_kind(&self.plan));
+        }
         // The clients are few, and without them all later runs are cheaper.
         self.list(List::Clients);
         if guard.allows_fault_removal(&self.plan) {
@@ -179,6 +183,21 @@ impl Search<'_> {
         }
         None
     }
+}
+
+/// A few runs find the kinds of faults that a failure needs, which is most of what a reader wants
+/// to know. The actions that end faults stay, and do no harm.
+fn without_each_kind(plan: &Plan) -> Vec<Edit> {
+    let mut kinds = Vec::new();
+    for fault in plan.faults.iter().filter(|it| !FairnessGuard::KeepRemedies.must_keep(&it.action))
+    {
+        let kind = discriminant(&fault.action);
+        kinds.extend((!kinds.contains(&kind)).then_some(kind));
+    }
+    let without = |kind| -> Edit {
+        Box::new(move |plan| plan.faults.retain(|it| discriminant(&it.action) != kind))
+    };
+    kinds.into_iter().map(without).collect()
 }
 
 /// Whether two plans differ at most in their schedule.

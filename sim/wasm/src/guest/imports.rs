@@ -123,6 +123,8 @@ macro_rules! define {
                     if now > before {
                         $host.clock.resume(now);
                         let fuel = super::FUEL.max(super::FUEL_OF_BYTE * $memory.size());
+                        let given = std::mem::replace(&mut $host.fuel, fuel);
+                        labrpc::sim::count_instructions(given.saturating_sub(caller.get_fuel()?));
                         caller.set_fuel(fuel)?;
                     }
                     super::imports::finish(&mut caller, touched, outcome)

@@ -77,6 +77,8 @@ pub struct GuestHost {
     environment: Vec<String>,
     memory: Option<Memory>,
     limits: failure::GrowthLimits,
+    /// What the guest got after its last wait.
+    fuel: u64,
     entropy: Rng,
     clock: clock::GuestClock,
     streams: streams::GuestStreams,
@@ -125,6 +127,7 @@ pub async fn run(
         probes,
         memory: None,
         limits: failure::GrowthLimits(room),
+        fuel: FUEL,
         entropy: env.rng(&entropy),
         streams: streams::GuestStreams::new(setup.channel, setup.input, receive, reader),
         files: files::GuestFiles::new(&env, room as u64, machine.as_ref()),

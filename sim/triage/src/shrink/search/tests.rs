@@ -165,3 +165,16 @@ fn without_a_control_run_a_plan_stays_fair() {
     let (careful, _) = least(&plan, FairnessGuard::KeepRemedies, u32::MAX, waits);
     assert_eq!(careful.faults, plan.faults);
 }
+
+#[test]
+fn a_few_runs_remove_the_kinds_of_faults_that_a_failure_does_not_need() {
+    let mut plan = large();
+    let is_crash = |it: &Fault| matches!(it.action, Action::Crash { .. });
+    for fault in plan.faults.iter_mut().step_by(2) {
+        fault.action = Action::Pause(Selector::s(1));
+    }
+    let (least, _) = least(&plan, FairnessGuard::None, 10, |plan| {
+        plan.faults.iter().filter(|it| matches!(it.action, Action::Crash { .. })).count() == 30
+    });
+    assert!(least.faults.iter().all(is_crash), "{:?}", least.faults);
+}
