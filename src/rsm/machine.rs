@@ -78,8 +78,8 @@ pub trait StateMachine: Debug + Send + Sized + 'static {
         Vec::new()
     }
 
-    /// Implement this instead of [`take_events`](Self::take_events) if traces are to show the line
-    /// that has caused each event.
+    /// Like [`take_events`](Self::take_events), with the line that has caused each event. Traces
+    /// show these lines.
     fn take_located_events(&mut self) -> Vec<(Event, Option<SourceLine>)> {
         self.take_events().into_iter().map(|event| (event, None)).collect()
     }

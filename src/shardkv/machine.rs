@@ -184,6 +184,10 @@ impl StateMachine for ShardKv {
         Some(self)
     }
 
+    fn take_events(&mut self) -> Vec<Event> {
+        self.events.drain(..).map(|(event, _)| event).collect()
+    }
+
     fn take_located_events(&mut self) -> Vec<(Event, Option<SourceLine>)> {
         std::mem::take(&mut self.events)
     }

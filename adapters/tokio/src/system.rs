@@ -79,6 +79,8 @@ impl<C: Clone + Send + 'static> BlackBox for TokioSystem<C> {
         let mut options = SystemOptions::default();
         options.file_system = Some(FileSystem::Posix);
         options.own_settings = &[PROCESS_PER_RUN];
+        // Tests are seldom optimized.
+        options.event_cost = std::time::Duration::from_micros(25);
         options
     }
 

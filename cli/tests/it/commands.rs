@@ -430,12 +430,12 @@ fn the_seed_in_the_guide_to_shrinking_fails() {
     let guide = include_str!("../../../docs/how-to/debug-a-seed.md");
     let command = guide
         .lines()
-        .find_map(|line| line.strip_prefix("shardlab shrink swarm "))
+        .find_map(|line| line.strip_prefix("shardlab shrink "))
         .expect("the guide has the command");
-    let (arguments, _) = command.split_once('#').expect("the command has a comment");
+    let (arguments, _) = command.split_once("--out").expect("the command names its file");
     let file = unused_path("guide").with_extension("json");
     let at = file.to_str().expect("the path is text");
-    let mut shrink = vec!["shrink", "swarm", "--quiet", "--budget", "60", "--out", at];
+    let mut shrink = vec!["shrink", "--quiet", "--budget", "60", "--out", at];
     shrink.extend(arguments.split_whitespace());
     let small = shardlab(&shrink);
     assert!(small.out.contains("VIOLATED"), "{}{}", small.out, small.err);

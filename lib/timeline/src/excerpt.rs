@@ -11,9 +11,10 @@ use crate::threads::stuck_line;
 use crate::{Causality, EventKind, FailedCheck, Timeline, TimelineEvent, story};
 
 /// The checks that judge which entries a server applies, as opposed to what they do.
-const OF_LOGS: [&str; 7] = [
+const OF_LOGS: [&str; 8] = [
     "acked-survives",
     "apply-order",
+    "commit-quorum",
     "committed-immutable",
     "index-order",
     "slot-agreement",

@@ -51,8 +51,9 @@ pub struct RunReport {
     pub digest: u64,
     /// The number of events.
     pub events: u64,
-    /// The number of instructions that programs in WebAssembly have executed.
-    pub instructions: u64,
+    /// About the CPU time of the run on an ordinary core. It is estimated from the events and from
+    /// the instructions of programs in WebAssembly, and so is the same on each machine.
+    pub cost: Duration,
     /// The number of delivered messages.
     pub messages: u64,
     /// The number of bytes sent.
@@ -96,15 +97,9 @@ impl RunReport {
         self
     }
 
-    /// About the CPU time of the run on an ordinary core. It is estimated from the counters, and so
-    /// is the same on each machine.
-    pub fn cost(&self) -> Duration {
-        Duration::from_nanos(500 * self.events + self.instructions / 2)
-    }
-
     /// How many such runs [cost](Self::cost) this time, within the limits of `runs`.
     pub fn runs_within(&self, time: Duration, runs: RangeInclusive<u64>) -> u64 {
-        (time.div_duration_f64(self.cost()) as u64).clamp(*runs.start(), *runs.end())
+        (time.div_duration_f64(self.cost) as u64).clamp(*runs.start(), *runs.end())
     }
 
     /// The violation, if a check failed.

@@ -185,7 +185,8 @@ fn report(plan: &Plan, omitted: Vec<&'static str>, finished: Finished<Notes>) ->
         unreached: notes.unreached,
         digest,
         events: counters.events,
-        instructions: counters.instructions,
+        cost: ledger.options.event_cost.mul_f64(counters.events as f64)
+            + std::time::Duration::from_nanos(counters.instructions / 2),
         messages: counters.messages_delivered,
         bytes: counters.bytes_sent,
         virtual_nanos: stamp.at.nanos(),

@@ -59,7 +59,7 @@ impl Group {
     pub fn apply(&mut self, command: &GroupCommand) -> GroupReply {
         self.index = self.index.next();
         let reply = self.state.apply(self.index, command);
-        self.events.extend(self.state.take_located_events().into_iter().map(|it| it.0));
+        self.events.extend(self.state.take_events());
         self.check_digest();
         reply
     }

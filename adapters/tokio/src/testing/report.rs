@@ -10,8 +10,8 @@ use sim_triage::{Finding, Job};
 use std::time::Duration;
 use timeline::text::Screen;
 
-/// The runs of a search have about this many events together, which take half a minute.
-const SHRINK_EVENTS: u64 = 1_200_000;
+/// A failure is shrunk with the runs that cost about this time.
+const SHRINK_COST: Duration = Duration::from_secs(30);
 /// A service can compute far longer than its events suggest.
 const SHRINK_TIME: Duration = Duration::from_secs(300);
 /// Two runs that can differ may be equal by chance.
@@ -22,7 +22,9 @@ pub(super) fn failure(runs: &Runs, plan: &Plan, run: FinishedRun) -> Result<Stri
     let (shrunk, run) = match runs.test.options.is_without_replay {
         true => (plan.clone(), run),
         false => {
-            let budget = (SHRINK_EVENTS / run.summary.events.max(1)).clamp(20, 300);
+            let cost =
+                runs.test.suite.system.options().event_cost.mul_f64(run.summary.events as f64);
+            let budget = (SHRINK_COST.div_duration_f64(cost) as u64).clamp(20, 300);
             let violation = run.summary.violation.map(|it| it.detail).unwrap_or_default();
             smallest(runs, plan, budget)?.ok_or_else(|| lost_failure(&violation))?
         }

@@ -4,6 +4,7 @@ use super::ring::RingCapabilities;
 use super::{Capabilities, Dialect, OwnSetting};
 use crate::checks::NEED_DISKS;
 use labrpc::settings::FileSystem;
+use std::time::Duration;
 
 /// What a system supports, and how the simulator should treat it.
 ///
@@ -48,6 +49,9 @@ pub struct SystemOptions {
     /// The file system of the nodes' disks, for programs that use paths. Each plan then draws how
     /// much unsynced data survives a power failure. `None` gives one flat directory.
     pub file_system: Option<FileSystem>,
+    /// About the CPU time that a run needs for each of its events. `shrink` and `explain` make
+    /// fewer runs if it is high. The default is half a microsecond.
+    pub event_cost: Duration,
 }
 
 impl Default for SystemOptions {
@@ -60,6 +64,7 @@ impl Default for SystemOptions {
             own_settings: &[],
             reads_disks: true,
             decodes_messages: false,
+            event_cost: Duration::from_nanos(500),
             has_short_steps: false,
             survives_fork: false,
             file_system: None,

@@ -141,6 +141,9 @@ pub async fn run(
     let mut store = Store::new(linked.module().engine(), host);
     store.limiter(|host| &mut host.limits);
     let error = start(linked, &mut store).await.err();
+    labrpc::sim::count_instructions(
+        store.data().fuel.saturating_sub(store.get_fuel().unwrap_or(0)),
+    );
     if let Some(memory) = store.data().memory {
         let (bytes, host) = memory.data_and_store_mut(&mut store);
         host.files.write_back(&mut memory::GuestMemory::new(bytes));
