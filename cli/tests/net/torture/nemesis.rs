@@ -10,6 +10,7 @@ use crate::sandbox::TIMEOUT;
 use rustix::process::{Pid, Signal, kill_process};
 use server::client::{Client, ClientError, ClientOptions};
 use server::{ClusterConfig, DataDir, NodeConfig, NodeRole, processes};
+use shardlab::operations::ClusterError;
 use shardlab::shardmaster::GroupId;
 use std::collections::BTreeMap;
 use std::fs::OpenOptions;
@@ -442,6 +443,9 @@ async fn configure(client: Client, mut changes: mpsc::Receiver<FaultAction>, rec
                 // The group is already present, or the outcome is unknown. The next query shows
                 // whether it is present.
                 Err(ClientError::Refused(_) | ClientError::Write(_)) => {}
+                // It has only just left. The caller limits how long this may go on.
+                Err(ClientError::NotReady(why))
+                    if why == ClusterError::StillLeaving(group).to_string() => {}
                 Err(error) => panic!("{group} cannot join: {error}"),
             }
         }
