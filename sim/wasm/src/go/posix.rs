@@ -4,7 +4,7 @@
 //! anchors, so no copy of a version of Go is kept here. A missing anchor is an error.
 
 use super::linux_api::{LinuxApi, with_reports};
-use super::runtime::{Patch, apply};
+use super::runtime::{Patch, apply_with_common};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
@@ -160,7 +160,8 @@ pub(super) fn patched(root: &Path, keeps_wasi_dirent: bool) -> Result<PatchedLib
     let directory = root.join("src/syscall");
     let dirent_patches = if keeps_wasi_dirent { &[] } else { DIRENT_PATCHES };
     let socket_names = root.join(SINCE_1_22).exists().then_some(SOCKET_NAMES);
-    let mut files = apply(root, PATCHES.iter().chain(dirent_patches).copied().chain(socket_names))?;
+    let mut files =
+        apply_with_common(root, PATCHES.iter().chain(dirent_patches).copied().chain(socket_names))?;
     for (path, text) in &mut files {
         if path.starts_with(&directory) {
             *text = with_reports(text);

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 const HOOKS: &str = include_str!("../../instrument/runtime.go.in");
+const STREAMS: &str = include_str!("../../instrument/streams.go.in");
 
 /// Replaces each occurrence of an anchor, of which there must be one.
 pub(super) type Patch = (&'static str, &'static str);
@@ -51,6 +52,25 @@ const PATCHES: &[(&str, &[Patch])] = &[
     ),
 ];
 
+/// The patches of every build, which use [`STREAMS`].
+const COMMON: &[(&str, &[Patch])] = &[
+    // The name of Go's own function depends on the version. With a bound of 1, it returns 0.
+    ("runtime/select.go", &[("(uint32(norder + 1))", "(1) + selectChoice(uint32(norder + 1))")]),
+    (
+        "runtime/os_wasip1.go",
+        &[("return int64(time)", "lastReading = int64(time); return lastReading")],
+    ),
+    (
+        "runtime/proc.go",
+        &[("mp.waitlock = lock", "gp.waitsince = lastReading; mp.waitlock = lock")],
+    ),
+    ("runtime/traceback.go", &[("/ 60e9", "/ 1e6"), ("\" minutes\"", "\" ms\"")]),
+];
+const OWN_STREAM: &[Patch] = &[("runtime_rand runtime.rand", "runtime_rand runtime.programRandom")];
+/// Since Go 1.22, which added the last of these files.
+const GENERATORS: [(&str, &[Patch]); 2] =
+    [("math/rand/rand.go", OWN_STREAM), ("math/rand/v2/rand.go", OWN_STREAM)];
+
 /// Since Go 1.23.
 const ITERATORS: &str = "iter/iter.go";
 const ATOMICS: &str = "sync/atomic/asm.s";
@@ -75,10 +95,22 @@ const OPERATIONS: [[&str; 4]; 7] = [
 pub(super) fn patched(root: &Path) -> Result<BTreeMap<PathBuf, String>, String> {
     let path = |name: &str| root.join("src").join(name);
     let iterators = path(ITERATORS).exists().then_some((ITERATORS, NOTES_OF_LIBRARY));
-    let mut files = apply(root, PATCHES.iter().copied().chain(iterators))?;
+    let mut files = apply_with_common(root, PATCHES.iter().copied().chain(iterators))?;
     let (jumps, functions) = atomics(&read(root, ATOMICS)?)?;
     files.insert(path(ATOMICS), jumps);
     files.insert(path("runtime/probe.go"), HOOKS.to_owned() + &functions);
+    Ok(files)
+}
+
+/// Like [`apply`], and also makes the changes that every build needs.
+pub(super) fn apply_with_common(
+    root: &Path,
+    own: impl Iterator<Item = (&'static str, &'static [Patch])>,
+) -> Result<BTreeMap<PathBuf, String>, String> {
+    let generators =
+        GENERATORS.into_iter().filter(|_| root.join("src").join(GENERATORS[1].0).exists());
+    let mut files = apply(root, own.chain(COMMON.iter().copied()).chain(generators))?;
+    files.insert(root.join("src/runtime/streams.go"), STREAMS.into());
     Ok(files)
 }
 

@@ -2,6 +2,7 @@
 
 use labrpc::NodeId;
 use labrpc::inspection::{Blockage, Frame, Thread};
+use std::time::Duration;
 
 /// The directories of the code that the laboratory adds to a program.
 const HARNESS: [&str; 6] =
@@ -32,10 +33,13 @@ pub(super) fn parse(
         (has_host || function.starts_with("main.") || path_of(place) != *place)
             && !place.split('/').any(|directory| HARNESS.contains(&directory))
     };
+    // The patched runtime counts milliseconds. A module from elsewhere counts only whole minutes.
+    let has_times = dump.contains(" ms]");
     let goroutine = |text: &str| {
         let (heading, rest) = text.trim_start().strip_prefix("goroutine ")?.split_once('\n')?;
         let number: u64 = heading.split(' ').next()?.parse().ok()?;
         let state = heading.split_once('[')?.1.split([',', ']']).next()?;
+        let waited = heading.split_once(" ms").and_then(|it| it.0.rsplit(' ').next()?.parse().ok());
         let mut calls = calls(rest);
         // The compiler adds a function for the arguments of a `go` or `defer` statement.
         calls.retain(|it| !it.0.contains(".gowrap") && !it.0.contains(".deferwrap"));
@@ -62,7 +66,7 @@ pub(super) fn parse(
             activity,
             stack: calls.iter().filter(|it| is_own(it)).map(frame).collect(),
             origin: creator.filter(is_own).map(|it| path_of(it.1)),
-            idle: None,
+            idle: has_times.then(|| Duration::from_millis(waited.unwrap_or(0))),
             wanted_lock: wanted.map(|it| it.place.clone()),
             held_lock: None,
         };
@@ -126,7 +130,7 @@ fn short_name(call: &str) -> String {
 fn a_goroutine_that_waits_for_a_lock_is_linked_to_its_holder() {
     let dump = "fatal error: \n\n\
         goroutine 2 gp=0x1 m=nil [force gc (idle)]:\nruntime.gopark()\n\truntime/proc.go:4 +0x2\n\n\
-        goroutine 7 gp=0x2 m=nil [sync.Mutex.Lock, 2 minutes]:\n\
+        goroutine 7 gp=0x2 m=nil [sync.Mutex.Lock, 2500 ms]:\n\
         sync.(*Mutex).Lock(0x4a0?)\n\tsync/mutex.go:46 +0x4 fp=0x1 sp=0x2 pc=0x3\n\
         store/kv.(*Server).Get(0x4a0)\n\tstore/kv/kv.go:9 fp=0x1 sp=0x2 pc=0x3\n\
         created by net/http.(*Server).Serve in goroutine 1\n\tnet/http/server.go:3 +0x5\n\n\
@@ -141,5 +145,6 @@ fn a_goroutine_that_waits_for_a_lock_is_linked_to_its_holder() {
     assert_eq!((get.blockage, apply.blockage), (Blockage::Lock, Blockage::Send));
     assert_eq!([&get.origin, &get.held_lock, &apply.wanted_lock], [&None; 3]);
     assert_eq!([&get.wanted_lock, &apply.held_lock], [&Some("./kv/kv.go:20".into()); 2]);
+    assert_eq!([get.idle, apply.idle], [2500, 0].map(|it| Some(Duration::from_millis(it))));
     assert_eq!(apply.origin.as_deref(), Some("./main.go:5"));
 }
