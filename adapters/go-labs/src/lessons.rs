@@ -20,7 +20,8 @@ pub const LAB_INTERFACE: &CheckInfo = &CheckInfo::external(
      server adopts the term of a message only if that term is higher than its own.",
 );
 
-/// Checks, words of the message, the first part to which the advice applies, and the advice.
+/// Checks, words of the message with `*` for a gap, the first part to which the advice applies, and
+/// the advice.
 pub type Advice = (&'static [&'static str], &'static str, &'static str, &'static str);
 
 pub const UNORDERED_SAVES: Advice = (

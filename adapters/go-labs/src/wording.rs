@@ -1,7 +1,4 @@
 //! What a student reads about a failure, with the names of the Go labs.
-//!
-//! These checks see a mistake only by its effect. So there is a lesson for each usual cause of what
-//! the message says.
 
 use crate::labs::{Design, Lab};
 use crate::lessons::{Advice, LAB_INTERFACE, MISUSED_TIMER, OWN_PANIC, UNORDERED_SAVES};
@@ -34,11 +31,13 @@ impl GoPart {
         let mut table = match self.lab {
             Lab::MapReduce => Vec::from_iter(mapreduce::ADVICE),
             Lab::Raft => Vec::from_iter(raft::advice::ADVICE),
-            _ => services::advice::of(self.checkout.design).collect(),
+            _ => services::advice::of(self.checkout.design, self.name).collect(),
         };
         table.extend([&UNORDERED_SAVES, &MISUSED_TIMER]);
         table.retain(|(checks, words, part, _)| {
-            checks.contains(&&*found.check) && found.detail.contains(words) && *part <= self.name
+            checks.contains(&&*found.check)
+                && words.split('*').all(|it| found.detail.contains(it))
+                && *part <= self.name
         });
         table
     }

@@ -33,9 +33,9 @@ pub const ERROR_JUSTIFIED: CheckInfo = CheckInfo::external(
     "A put ends with `NoKey` only if the key is missing, with `Version` only if the key has \
      another version, and with `Maybe` only if a retransmission was refused",
     "the course, lab 2: versioned puts",
-    "Find each attempt at this put in the trace, along with its reply. If the first attempt is \
-     refused, the put definitely failed. If a retry is refused, you cannot be sure, because an \
-     earlier attempt may have changed the version.",
+    "Find each attempt at this put, and compare the answers of the servers with what the clerk has \
+     returned. A refused first attempt has certainly failed, but a refused retry may follow an \
+     attempt that has succeeded.",
 );
 
 /// The largest value of a plan, in bytes.

@@ -20,12 +20,12 @@ pub(crate) const ADVICE: &[Advice] = &[
         &["panic"],
         "",
         "1",
-        "Start at the first line of the stack in your own files, or at the last line of the log. A \
-         worker can report a task long after its timeout, even when another phase has begun.",
+        "Start at the first line of the stack in your own files, or at the last line of the log. The \
+         mistake can also be in a caller, or in another process.",
     ),
     (
         &["panic"],
-        "o such file",
+        "S1 *o such file",
         "1",
         "Since 2026, the coordinator runs one directory above the workers. It can neither open an \
          input nor rename a worker's file by the name that the workers use.",

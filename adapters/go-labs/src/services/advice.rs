@@ -1,31 +1,22 @@
-//! The usual causes of each failure of a service.
+//! The advice for each failure of a service.
+//!
+//! From lab 4 on, almost any mistake can cause a wrong result or a stall. A guess would often blame
+//! correct code, so the advice for these only says how to look.
 
 use crate::labs::Design;
 use crate::lessons::Advice;
 
-pub(crate) fn of(design: Design) -> impl Iterator<Item = &'static Advice> {
-    let own = if design == Design::Until2024 { UNTIL_2024 } else { SINCE_2025 };
-    own.iter().chain(OF_ALL_YEARS)
+pub(crate) fn of(design: Design, part: &str) -> impl Iterator<Item = &'static Advice> {
+    let own = if design == Design::Until2024 { LAB_2_OF_2024 } else { LAB_2_SINCE_2025 };
+    (part == "2").then_some(own).into_iter().chain(OF_ALL_LABS)
 }
 
 const WRONG_RESULT: &[&str] = &["linearizability"];
 const NO_RESULT: &[&str] = &["progress", "availability", "operation-returns", "agreement"];
 
-const OF_ALL_YEARS: &[Advice] = &[
-    (
-        NO_RESULT,
-        "has not answered",
-        "4A",
-        "A handler must return when its server loses leadership, and must not miss a result that \
-         arrives before it starts waiting.",
-    ),
-    (
-        NO_RESULT,
-        "",
-        "4A",
-        "Find out whether the leader commits the command, applies it, and tells the handler. If it \
-         commits nothing, the mistake is in Raft: run `hunt 3`.",
-    ),
+const OF_ALL_LABS: &[Advice] = &[
+    (WRONG_RESULT, "", "4A", tester::lessons::AFTER_WRONG_RESULT),
+    (NO_RESULT, "", "4A", tester::lessons::AFTER_STALL),
     (
         NO_RESULT,
         "makes no calls",
@@ -52,8 +43,8 @@ const OF_ALL_YEARS: &[Advice] = &[
         &["disk-size"],
         "the disk of",
         "5A",
-        "Delete the keys of a shard that has moved, and each copy that was made for the move. \
-         The keys also stay if the move was given up while a group was down.",
+        "`debug` shows what the server still stores. If that includes the keys of a shard that has \
+         moved, follow the steps of that move in the trace.",
     ),
     (
         &["speed"],
@@ -96,42 +87,6 @@ const OF_ALL_YEARS: &[Advice] = &[
         "The first line of the stack in your own files is where it panics. The mistake can also be \
          in a caller, or in code that has changed the data before.",
     ),
-];
-
-const SINCE_2025: &[Advice] = &[
-    (
-        &["linearizability", "error-justified"],
-        "",
-        "2",
-        "A server compares the version and writes in one step. A clerk returns `ErrVersion` only \
-         for its first attempt, and `ErrMaybe` for a later one.",
-    ),
-    (
-        &["linearizability", "error-justified"],
-        "",
-        "4A",
-        "An attempt that ends with `ErrWrongLeader` can still take effect. A get needs `Submit` too.",
-    ),
-    (
-        WRONG_RESULT,
-        "",
-        "4B",
-        "After a restart, Raft must deliver each committed entry again, in order and without a \
-         gap. It must wait for as long as the service takes to read `applyCh`.",
-    ),
-    (
-        WRONG_RESULT,
-        "",
-        "4C",
-        "A server restores its snapshot at each start, and `Restore` replaces all state.",
-    ),
-    (
-        &["linearizability", "error-justified"],
-        "",
-        "5A",
-        "A group decides in `DoOp` whether it has a shard, refuses puts on a frozen one, and \
-         ignores a step with an old `Num`. A clerk remembers its attempts at earlier groups.",
-    ),
     (
         &["operation-returns"],
         "acquire",
@@ -139,76 +94,25 @@ const SINCE_2025: &[Advice] = &[
         "After `ErrMaybe`, a client may hold the lock without knowing it: get the key, and compare.",
     ),
     (
-        NO_RESULT,
-        "",
-        "5A",
-        "After a restart, a server must serve the same shards as before. A snapshot records them. \
-         Without one, the server executes its log again, so it must begin as at its first start.",
-    ),
-    (
-        NO_RESULT,
-        "",
-        "5A",
-        "A controller retries each step until the group accepts it, and a clerk asks for the \
-         configuration again if its group refuses a key or stays silent.",
-    ),
-    (
-        WRONG_RESULT,
-        "",
-        "5C",
-        "`ChangeConfigTo` must do nothing if its number is no longer the next one.",
-    ),
-    (
-        NO_RESULT,
-        "interrupted controllers",
-        "5C",
-        "Here a controller does not return after its successor has taken over. If a group stays \
-         silent, it may have left permanently, so check whether there is a newer configuration.",
-    ),
-    (NO_RESULT, "", "5B", "`InitController` completes its predecessor's change."),
-    (
-        NO_RESULT,
-        "",
-        "5C",
-        "Only one configuration may win each number, and a superseded controller must return.",
-    ),
-];
-
-const UNTIL_2024: &[Advice] = &[
-    (
-        WRONG_RESULT,
-        "",
-        "2",
-        "If an append appears twice, the server failed to detect a duplicate request. If one is \
-         missing, two requests have the same id.",
-    ),
-    (
-        WRONG_RESULT,
-        "",
-        "4A",
-        "Check for duplicates when a command is applied, not only in the handler. Another leader's \
-         command can appear at the index from `Start`. A get goes through the log too.",
-    ),
-    (
         &["config-sequence"],
         "was moved to",
         "5A",
         "`Move` makes a new configuration in which the group has the shard. It must not rebalance.",
     ),
-    (WRONG_RESULT, "", "4C", "A snapshot includes the last request of each clerk."),
-    (
-        WRONG_RESULT,
-        "",
-        "5B",
-        "Check who owns a shard when a command is applied. The last request of each clerk moves \
-         with a shard. Take one configuration at a time, after its shards have moved.",
-    ),
-    (
-        NO_RESULT,
-        "",
-        "5B",
-        "A new leader must continue its predecessor's moves, and it learns of old entries only \
-         after a command of its own term. No server may hold its lock while it calls another \
-         group.",
-    ),
 ];
+
+const LAB_2_SINCE_2025: &Advice = &(
+    &["linearizability", "error-justified"],
+    "",
+    "2",
+    "A server compares the version and writes in one step. A clerk returns `ErrVersion` only \
+         for its first attempt, and `ErrMaybe` for a later one.",
+);
+
+const LAB_2_OF_2024: &Advice = &(
+    WRONG_RESULT,
+    "",
+    "2",
+    "If an append appears twice, the server failed to detect a duplicate request. If one is \
+         missing, two requests have the same id.",
+);

@@ -15,6 +15,15 @@ use sim::oracle::{CheckInfo, Symptom, Violation};
 use sim::system::{MessageSummary, Wording};
 use std::ops::RangeInclusive;
 
+/// From lab 4 on, almost any mistake can cause a wrong result or a stall. A guess would often blame
+/// correct code, so these two lessons only say how to look.
+pub const AFTER_WRONG_RESULT: &str = "Find the first wrong answer among the key events. `debug --at` \
+    with that event shows the state from which the server has answered. If each answer is right, \
+    compare them with what the clerk has returned.";
+/// See [`AFTER_WRONG_RESULT`].
+pub const AFTER_STALL: &str = "Follow the stuck operation from the place at which it waits: to its \
+    server, into the log, and back. `debug` shows the state and the stacks of all nodes.";
+
 /// Before part 3C the node saves the state, so `persist-before-send` compares a message with the
 /// fields of its sender.
 const MESSAGE_MATCHES_STATE: CheckInfo = CheckInfo::external(

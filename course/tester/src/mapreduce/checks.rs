@@ -76,9 +76,8 @@ pub(super) const TOO_SLOW: CheckInfo = unfinished_job(
 );
 
 pub(super) const JOB_FINISHES: CheckInfo = unfinished_job(
-    "If a worker hasn't reported a task after ten seconds, give the task to another worker. If no \
-     task was interrupted, look at the last replies of the coordinator: it may be waiting for a \
-     report that it has ignored, or a worker may be blocked.",
+    "Find out what the coordinator is waiting for, or what it wrongly takes for finished. `debug` \
+     shows its fields with the lines that last wrote them, and where each worker waits.",
 );
 
 pub(super) const EARLY_EXIT: CheckInfo = CheckInfo::external(
