@@ -294,19 +294,38 @@ impl Env {
     ///
     /// # Errors
     /// [`CallError::Deadline`]: the outcome is unknown, since the request may have been executed.
-    pub async fn call(
+    #[track_caller]
+    pub fn call(
         &self,
         to: NodeId,
         kind: Kind,
         body: impl Into<Bytes>,
         deadline: Time,
-    ) -> Result<Bytes, CallError> {
-        self.start_call(to, kind, body, deadline).await
+    ) -> impl Future<Output = Result<Bytes, CallError>> {
+        let source = Location::caller();
+        async move {
+            let body = body.into();
+            self.locate(source);
+            self.start_call(to, kind, body, deadline).await
+        }
+    }
+
+    /// Names the line on whose behalf this node causes its next event, which must follow at once.
+    /// Recordings of simulated runs show this line.
+    #[inline(always)]
+    #[cfg_attr(not(feature = "sim"), allow(unused_variables))]
+    pub fn locate(&self, source: SourceLine) {
+        match &self.backend {
+            #[cfg(feature = "sim")]
+            Backend::Sim(env) if crate::sim::is_traced() => env.locate(source),
+            _ => {}
+        }
     }
 
     /// Like [`call`](Self::call), but sends the request at once, and lets the caller move the
     /// deadline.
     #[inline]
+    #[track_caller]
     pub fn start_call(
         &self,
         to: NodeId,

@@ -70,7 +70,32 @@ pub struct Field {
     pub place: Option<String>,
 }
 
+/// A point at which the replicas of a group must have equal states.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct StateMark {
+    /// The replica.
+    pub node: NodeId,
+    /// The last entry of the log that its state includes.
+    pub index: u64,
+    /// Whether the state has just come from a snapshot.
+    pub is_restored: bool,
+    /// Equal for equal states. `None` if the replica cannot compute one cheaply.
+    pub digest: Option<u64>,
+}
+
 impl Env {
+    /// Tells a recorded run that this replica has applied the log up to an index. If the result is
+    /// true, the run has stopped here, and the caller must now [show](Env::show_state) its state.
+    /// Only a recorded run calls `mark`.
+    #[inline(always)]
+    #[cfg_attr(not(feature = "sim"), allow(unused_variables))]
+    pub fn mark_state(&self, mark: impl FnOnce() -> Option<StateMark>) -> bool {
+        #[cfg(feature = "sim")]
+        return crate::sim::is_traced() && mark().is_some_and(crate::sim::mark_state);
+        #[cfg(not(feature = "sim"))]
+        false
+    }
+
     /// Shows a part of the node's state to `shardlab debug`. Call this in each poll of the task
     /// that owns the value. It does nothing unless a simulated run has stopped for inspection.
     #[inline(always)]

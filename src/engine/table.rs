@@ -7,6 +7,7 @@ use super::write_buffer::WriteBuffer;
 use bytes::Bytes;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::fmt;
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -63,13 +64,20 @@ impl<V: RowValue> Changes for WriteBuffer<Option<V>> {
 }
 
 /// An ordered map from byte strings to values. A new table is empty, and works without an engine.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Table<V> {
     id: TableId,
     /// The changes since the last checkpoint. `None` hides a row of the view.
     buffer: WriteBuffer<Option<V>>,
     /// `None` until the table is part of a checkpoint.
     view: Option<ReadView>,
+}
+
+/// Shows the rows, wherever they are stored.
+impl<V: RowValue + fmt::Debug> fmt::Debug for Table<V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_map().entries(self.range(Bound::Unbounded)).finish()
+    }
 }
 
 impl<V: RowValue> Table<V> {

@@ -24,6 +24,7 @@ use crate::pacing::limits::LONGEST_DELAY;
 use bytes::Bytes;
 use labrpc::{NodeId, Rng, Time, Tuning};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::panic::Location;
 use std::sync::Arc;
 
 /// Something that happens to a node.
@@ -415,6 +416,7 @@ impl RingNode {
     // --- changes to the durable state
 
     /// Adds what `other` has seen to the object of a key.
+    #[track_caller]
     pub(super) fn merge(&mut self, key: &Bytes, other: &Object) {
         let stored = self.store.get(key);
         let absent = Object::default();
@@ -433,6 +435,7 @@ impl RingNode {
     }
 
     /// `epoch` is that of this node, if it has coordinated the change.
+    #[track_caller]
     pub(super) fn put(&mut self, key: &Bytes, object: Object, epoch: Option<u64>) {
         let homes = self.view.homes(key);
         let is_hint = !homes.contains(self.config.me);
@@ -478,7 +481,10 @@ impl RingNode {
             if was_hint != is_hint {
                 let key = key.clone();
                 let values = object.values();
-                self.outbox.ready.events.push(RingEvent::Rehomed { key, values, is_hint });
+                self.outbox
+                    .ready
+                    .events
+                    .push((RingEvent::Rehomed { key, values, is_hint }, Location::caller()));
             }
         }
         self.store.adapt_to(&self.view);
@@ -502,8 +508,9 @@ impl RingNode {
         (self.first_id..=self.first_id + self.ids_used).contains(&id)
     }
 
+    #[track_caller]
     pub(super) fn emit(&mut self, event: RingEvent) {
-        self.outbox.ready.events.push(event);
+        self.outbox.ready.events.push((event, Location::caller()));
     }
 
     fn address(&self, to: NodeId, message: RingMessage) -> Output {

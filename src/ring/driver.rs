@@ -172,7 +172,10 @@ impl RingDriver {
         self.has_room = self.storage.has_room(&node);
         self.alarm.reset(node.deadline());
         drop(node);
-        events.into_iter().for_each(observer);
+        for (event, source) in events {
+            self.env.locate(source);
+            observer(event);
+        }
         for packet in packets {
             packet.encode().into_iter().for_each(|it| self.env.send(packet.to, packet.kind, it));
         }

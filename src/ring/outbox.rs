@@ -3,7 +3,7 @@
 use super::core::RingEvent;
 use super::message::{Envelope, RingReply};
 use super::store::StoreRecord;
-use labrpc::NodeId;
+use labrpc::{NodeId, SourceLine};
 use std::mem::take;
 
 /// Something to send.
@@ -19,7 +19,7 @@ pub enum Output {
 #[derive(Debug, Default)]
 pub struct RingReady {
     /// Report these first.
-    pub events: Vec<RingEvent>,
+    pub events: Vec<(RingEvent, SourceLine)>,
     /// Send these now.
     pub outputs: Vec<Output>,
     /// Append these to the log and sync it, then pass [`RingInput::Durable`](super::RingInput).

@@ -51,6 +51,7 @@ use crate::raft::{
     self, Delivery, Entry, EntryId, Index, Node, Payload, ProposeError, ReplyFuture, Term,
 };
 use bytes::Bytes;
+use labrpc::inspection::StateMark;
 use labrpc::{Env, settings};
 use std::collections::{BTreeMap, VecDeque};
 use std::future::{Future, poll_fn};
@@ -236,7 +237,7 @@ impl<M: StateMachine> Driver<M> {
     /// Makes all progress that is possible now. Completes only if the server must stop, with the
     /// reason.
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<StopReason> {
-        self.replica.parts().into_iter().for_each(|(name, it)| self.env.show_state(name, it));
+        self.show_state();
         loop {
             let mut progress = self.accept_requests(context);
             progress |= self.poll_proposals(context);
@@ -501,6 +502,7 @@ impl<M: StateMachine> Driver<M> {
         for (event, source) in self.replica.take_events() {
             self.env.emit_from(&event, source);
         }
+        self.mark_state(false);
         self.observe(|replica| Observation::Applied {
             index: id.index,
             term: id.term,
@@ -518,6 +520,20 @@ impl<M: StateMachine> Driver<M> {
         self.checkpoints.is_requested |= settings::EARLY_CHECKPOINTS.happens(&self.env);
         self.checkpoint_if_due();
         Ok(())
+    }
+
+    fn show_state(&self) {
+        self.replica.parts().into_iter().for_each(|(name, it)| self.env.show_state(name, it));
+    }
+
+    /// Lets the report of a failed simulation compare this state with those of other replicas.
+    fn mark_state(&self, is_restored: bool) {
+        let (node, index) = (self.env.id(), self.replica.applied().0);
+        let mark =
+            || Some(StateMark { node, index, is_restored, digest: Some(self.replica.digest()) });
+        if self.env.mark_state(mark) {
+            self.show_state();
+        }
     }
 
     fn observe<'a>(&mut self, observation: impl FnOnce(&Replica<M>) -> Observation<'a>) {

@@ -160,7 +160,11 @@ fn a_lost_wake_up_in_a_service_is_found_with_the_line_at_which_its_handler_waits
     };
     let report = lab("run 4b-basic --bug relock-before-waiting --no-save");
     assert!(report.contains("has not answered kvraft."), "{report}");
-    assert!(report.contains("has not returned for 20s: select in Submit ("), "{report}");
+    assert!(
+        report.contains(": RSM.Submit (") && report.contains("), called by KVServer."),
+        "{report}"
+    );
+    assert!(report.contains("waits in a select (") && report.contains("idle for "), "{report}");
     let report = lab("run 2-put-concurrent --bug relock-before-put");
     assert!(report.contains("new look at `kv.table`") && report.contains("Smaller:"), "{report}");
 }

@@ -339,17 +339,27 @@ fn a_search_knows_common_words_and_a_wrong_link_is_reported() {
 
 #[test]
 #[cfg(feature = "zoo")]
-fn a_page_lists_blocked_tasks_and_the_command_that_inspects_the_selected_event() {
+fn a_page_shows_inspections_and_the_command_that_inspects_the_selected_event() {
     let sandbox = Sandbox::new("page-inspect");
     let Some(browser) = Browser::start() else { return };
-    sandbox.run_ok(&args("view kv-read-at-a-deposed-leader --bug local-read --against"));
+    let view = "view kv-read-at-a-deposed-leader --bug local-read --at e300 --at e400 --against";
+    sandbox.run_ok(&args(view));
     open(&browser, &sandbox, "run.html");
-    let blocked = "viewer.runs.forEach((run, at) => (run.blocked = at ? '' : arguments[0]));
+    let found =
+        "viewer.runs.forEach((run, at) => (run.inspection = at ? [] : JSON.parse(arguments[0])));
         showStory(viewer);
-        return [...find('blocked').querySelectorAll('h2, pre')].map((it) => it.textContent);";
-    let lines = "S1: <b>send</b> at raft.go:160\nS2: lock at raft.go:12";
-    assert_eq!(browser.run(blocked, &[lines]), json!(["Blocked at the end", lines]));
-    assert_eq!(browser.run(blocked, &[""]), json!([]));
+        return [...find('found').querySelectorAll('h2, pre')].map((it) => it.textContent);";
+    let lines = ["S1: <b>send</b> at raft.go:160", "S2: lock at raft.go:12"];
+    let sections = json!([["Blocked", lines]]).to_string();
+    assert_eq!(browser.run(found, &[&sections]), json!(["Blocked", lines.join("\n")]));
+    assert_eq!(browser.run(found, &["[]"]), json!([]));
+
+    let inside = "viewer.select(Number(arguments[0]));
+        return [...find('inspected').querySelectorAll('summary, pre, a')].map((it) => it.textContent);";
+    let text = |position| browser.run(inside, &[position]).to_string();
+    assert!(text("299").contains("\"S1, state\",") && text("299").contains("started at src/rsm/"));
+    assert_ne!(text("299"), text("399"));
+    assert_eq!(text("300"), r#"["e300","e400"]"#);
 
     let commands = "viewer.commands = [['Inspect', 'shardlab debug x']];
         showStory(viewer);

@@ -6,14 +6,14 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
-use labrpc::sim::{Activity, within};
+use labrpc::sim::{Activity, inspect_future, is_inspected, within};
 use labrpc::{Kind, NodeId, Rng, SourceLine, Time, lock};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::future::poll_fn;
 use std::panic::Location;
 use std::sync::{Arc, Mutex, Weak};
-use std::task::Poll;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 /// The arguments of a remote procedure call.
@@ -51,6 +51,13 @@ pub struct Env {
     state: Arc<EnvState>,
     gate: Option<CallGate>,
     announcer: Option<Announcer>,
+}
+
+/// So that a state machine with an `Env` can derive this trait.
+impl std::fmt::Debug for Env {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Env")
+    }
 }
 
 struct EnvState {
@@ -131,14 +138,25 @@ impl Env {
     ///
     /// # Panics
     /// If the reply is not an `A::Reply`, because two calls have the same kind.
-    pub async fn call<A: Rpc>(&self, to: NodeId, args: &A, timeout: Duration) -> Option<A::Reply> {
-        if !self.passes_gate(to, A::KIND).await {
-            self.sleep(timeout).await;
-            return None;
+    #[track_caller]
+    pub fn call<A: Rpc>(
+        &self,
+        to: NodeId,
+        args: &A,
+        timeout: Duration,
+    ) -> impl Future<Output = Option<A::Reply>> {
+        let source = Location::caller();
+        async move {
+            if !self.passes_gate(to, A::KIND).await {
+                self.sleep(timeout).await;
+                return None;
+            }
+            let request = announced(self.announcer.as_ref(), args, None);
+            let deadline = self.now() + timeout;
+            self.node.locate(source);
+            let reply = self.node.start_call(to, A::KIND, request, deadline).await;
+            reply.ok().map(|reply| crate::decode(&reply))
         }
-        let request = announced(self.announcer.as_ref(), args, None);
-        let reply = self.node.call(to, A::KIND, request, self.now() + timeout).await;
-        reply.ok().map(|reply| crate::decode(&reply))
     }
 
     /// Answers each call of `A` with `handler`, from now on. While a handler waits, the node
@@ -207,6 +225,13 @@ async fn serve(node: labrpc::Env, handlers: Arc<Handlers>) {
                 let reply = poll_fn(move |context| within(activity, || reply.poll_unpin(context)));
                 running.push(reply.map(|reply| (request, reply)));
             }
+        }
+        if is_inspected() {
+            for handler in running.iter_mut() {
+                let mut poll = |context: &mut Context<'_>| handler.poll_unpin(context).map(drop);
+                inspect_future(Activity::task(node.id(), None), None, &mut poll);
+            }
+            return Poll::Pending;
         }
         while let Poll::Ready(Some((request, reply))) = running.poll_next_unpin(context) {
             node.reply(&request, reply);

@@ -7,10 +7,13 @@ use crate::raft::{Applies, RaftNode};
 use crate::{Env, decode, encode};
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use labrpc::inspection::StateMark;
 use labrpc::lock;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use std::fmt::Debug;
 use std::sync::{Arc, Mutex};
+use xxhash_rust::xxh3::xxh3_64;
 
 /// The state of a service, as an [`Rsm`] sees it. Equal operations in equal order must give equal
 /// states and results.
@@ -71,6 +74,12 @@ pub trait TypedStateMachine: Send + 'static {
 
     /// Replaces the state with the result of [`snapshot`](Self::snapshot) (part 4C).
     fn restore(&mut self, snapshot: Self::Snapshot);
+
+    /// Return `Some(self)` to see your state in the command `debug`. The report of a failure then
+    /// also names the fields in which two servers differ after the same operations.
+    fn state(&self) -> Option<&dyn Debug> {
+        None
+    }
 }
 
 /// A [`TypedStateMachine`] that runs on your [`Rsm`]. A clone refers to the same state machine.
@@ -123,7 +132,11 @@ impl<M: TypedStateMachine> Replicated<M> {
     /// Creates an `R` that applies the committed operations to `machine`.
     pub fn start<R: Rsm>(env: Env, link: RaftLink, machine: M) -> Replicated<M> {
         let machine = Arc::new(Mutex::new(machine));
-        let rsm = R::new(env, link, Box::new(EncodedMachine(machine.clone())));
+        let (shown, node) = (Arc::downgrade(&machine), env.node.clone());
+        link.raft.on_inspection(move || _ = shown.upgrade().inspect(|it| show(&node, &*lock(it))));
+        let (node, raft) = (env.node.clone(), link.raft.clone());
+        let rsm =
+            R::new(env, link, Box::new(EncodedMachine { machine: machine.clone(), node, raft }));
         Replicated { rsm: Arc::new(rsm), machine }
     }
 
@@ -151,18 +164,49 @@ impl<M> Clone for Replicated<M> {
     }
 }
 
-struct EncodedMachine<M>(Arc<Mutex<M>>);
+struct EncodedMachine<M> {
+    machine: Arc<Mutex<M>>,
+    node: labrpc::Env,
+    raft: RaftNode,
+}
+
+fn show(node: &labrpc::Env, machine: &impl TypedStateMachine) {
+    let name = std::any::type_name_of_val(machine).rsplit("::").next().unwrap_or_default();
+    machine.state().inspect(|state| node.show_state(name, state));
+}
+
+impl<M: TypedStateMachine> EncodedMachine<M> {
+    /// Call this after the machine has executed an operation or restored a snapshot.
+    fn mark(&self, input: &[u8], is_restored: bool) {
+        let mark = || {
+            let index = self.raft.index_of_last_taken(input)?.0;
+            let text = format!("{:?}", lock(&self.machine).state()?);
+            Some(StateMark {
+                node: self.node.id(),
+                index,
+                is_restored,
+                digest: Some(xxh3_64(text.as_bytes())),
+            })
+        };
+        if self.node.mark_state(mark) {
+            show(&self.node, &*lock(&self.machine));
+        }
+    }
+}
 
 impl<M: TypedStateMachine> StateMachine for EncodedMachine<M> {
     fn do_op(&mut self, op: &[u8]) -> Bytes {
-        encode(&lock(&self.0).do_op(decode(op)))
+        let result = encode(&lock(&self.machine).do_op(decode(op)));
+        self.mark(op, false);
+        result
     }
 
     fn snapshot(&self) -> Bytes {
-        encode(&lock(&self.0).snapshot())
+        encode(&lock(&self.machine).snapshot())
     }
 
     fn restore(&mut self, snapshot: &[u8]) {
-        lock(&self.0).restore(decode(snapshot));
+        lock(&self.machine).restore(decode(snapshot));
+        self.mark(snapshot, true);
     }
 }

@@ -40,7 +40,7 @@ impl Rpc for MapOp {
 //~ end
 
 /// The state that each server of the group has.
-#[derive(Default)]
+#[derive(Default, Debug)]
 struct MapMachine {
     map: VersionedMap,
 }
@@ -79,6 +79,10 @@ impl TypedStateMachine for MapMachine {
         //~ begin 4C "Replace the whole state."
         self.map = snapshot.map;
         //~ end
+    }
+
+    fn state(&self) -> Option<&dyn std::fmt::Debug> {
+        Some(self)
     }
 }
 

@@ -92,7 +92,7 @@ enum LeaseCommand {
     Put(LeasedPut),
 }
 
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Debug, Serialize, Deserialize)]
 struct SortedKeys {
     values: VersionedMap,
     names: BTreeSet<String>,
@@ -130,6 +130,10 @@ impl TypedStateMachine for SortedKeys {
 
     fn restore(&mut self, snapshot: SortedKeys) {
         *self = snapshot;
+    }
+
+    fn state(&self) -> Option<&dyn std::fmt::Debug> {
+        Some(self)
     }
 }
 

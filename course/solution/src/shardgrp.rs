@@ -246,14 +246,14 @@ where
     env.handle(move |args: A| machine.submit(to_op(args)));
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 enum ShardPhase {
     Absent,
     Serving,
     Frozen,
 }
 
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 struct StoredShard {
     /// The latest configuration that has moved this shard to or from this group. It outlives the
     /// keys, because it fences off the late requests of earlier moves.
@@ -262,6 +262,7 @@ struct StoredShard {
     keys: BTreeMap<String, (String, Version)>,
 }
 
+#[derive(Debug)]
 struct GroupMachine {
     shards: Vec<StoredShard>,
     //~ bug
@@ -306,6 +307,10 @@ impl TypedStateMachine for GroupMachine {
             return;
         }
         self.shards = saved;
+    }
+
+    fn state(&self) -> Option<&dyn std::fmt::Debug> {
+        Some(self)
     }
 }
 

@@ -54,7 +54,7 @@ const LOCK_PAUSE: Duration = Duration::from_millis(20);
 type TxnNumber = u64;
 
 /// Phase one: asks a group to lock the keys of its steps, and to promise that it can commit them.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 struct PrepareTxn {
     txn: TxnNumber,
     home: usize,
@@ -101,7 +101,7 @@ enum TxnCommand {
     Decide(DecideTxn),
 }
 
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Debug, Serialize, Deserialize)]
 struct ListShard {
     lists: BTreeMap<String, Vec<u64>>,
     /// These transactions hold a shared lock for each read, and an exclusive one for each append.
@@ -138,6 +138,7 @@ impl ListShard {
     }
 }
 
+#[derive(Debug)]
 struct ShardMachine {
     env: Env,
     state: ListShard,
@@ -191,6 +192,10 @@ impl TypedStateMachine for ShardMachine {
 
     fn restore(&mut self, snapshot: ListShard) {
         self.state = snapshot;
+    }
+
+    fn state(&self) -> Option<&dyn std::fmt::Debug> {
+        Some(self)
     }
 }
 

@@ -117,6 +117,13 @@ impl SimEnv {
         }
     }
 
+    pub fn locate(&self, source: SourceLine) {
+        let mut world = self.shared.lock_without_time();
+        if world.is_running(self.boot_id) {
+            world.source = Some(source);
+        }
+    }
+
     pub fn try_recv(&self) -> Option<OneWayMessage> {
         let mut world = self.shared.lock_without_time();
         if !world.is_running(self.boot_id) {
@@ -158,6 +165,7 @@ impl SimEnv {
         }
     }
 
+    #[track_caller]
     pub fn call(
         &self,
         to: NodeId,
@@ -170,6 +178,7 @@ impl SimEnv {
             return None;
         }
         let call = world.nodes[self.boot_id.node.slot()].calls.open(self.boot_id.boot);
+        world.source.get_or_insert(Location::caller());
         world.transmit(self.boot_id.node, to, kind, Direction::Request, call, body);
         world.after_effect(self.boot_id, Effect::Call, kind.name());
         Some(OpenCall { env: self, call, to, deadline, slot: None })

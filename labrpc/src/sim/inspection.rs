@@ -5,6 +5,7 @@
 //! state of its own [notices the poll](is_inspected), and shows them.
 
 use super::disk::{DiskVersion, DiskView, SimDisk};
+use super::limits::Ending;
 use super::node::NodeState;
 use super::probe::{Activity, with_current};
 use super::task_stacks::{self, Wait};
@@ -12,7 +13,7 @@ use super::tasks::probed;
 use super::world::{BootId, SharedWorld, World};
 use crate::env::Env;
 use crate::id::NodeId;
-use crate::inspection::{Blockage, Field, Thread};
+use crate::inspection::{Blockage, Field, StateMark, Thread};
 use futures::future::BoxFuture;
 use spin::Mutex;
 use std::cell::Cell;
@@ -20,7 +21,7 @@ use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -67,6 +68,7 @@ pub(super) struct Inspector {
     /// Those of the task that is being inspected.
     waits: Mutex<Option<Vec<Wait>>>,
     found: Mutex<Inspection>,
+    is_at_mark: AtomicBool,
 }
 
 struct LiveTask {
@@ -147,13 +149,36 @@ pub fn show_threads(threads: Vec<Thread>) {
     with_current(|probe| probe.inspector.found.lock().threads.extend(threads));
 }
 
-/// Adds a field to the inspection, in place of an earlier value.
+/// Adds a field to the inspection, in place of an earlier value. If the run has stopped at a
+/// [mark](mark_state), the first value stays, because the node may go on to further entries.
 pub fn show_field(field: Field) {
     with_current(|probe| {
         let fields = &mut probe.inspector.found.lock().fields;
-        fields.retain(|it| (it.node, &it.name) != (field.node, &field.name));
-        fields.push(field);
+        match fields.iter_mut().find(|it| (it.node, &it.name) == (field.node, &field.name)) {
+            None => fields.push(field),
+            Some(_) if probe.inspector.is_at_mark.load(Relaxed) => {}
+            Some(old) => *old = field,
+        }
     });
+}
+
+/// Passes a mark to the observer, and returns whether that has ended the run.
+pub(crate) fn mark_state(mark: StateMark) -> bool {
+    let Some(shared) = with_current(|probe| probe.world.get()?.upgrade()).flatten() else {
+        return false;
+    };
+    let mut world = shared.lock_without_time();
+    // A node that has crashed may go on until it waits.
+    if world.ended.is_some() || world.nodes[mark.node.slot()].state == NodeState::Down {
+        return false;
+    }
+    let event = world.counters.events;
+    let stops = world.hook_mut().stops_at_mark(event, mark);
+    if stops {
+        shared.probe.inspector.is_at_mark.store(true, Relaxed);
+        world.end(Ending::Observer);
+    }
+    stops
 }
 
 /// A future cannot continue. If its task is being inspected, notes what it waits for.
@@ -188,22 +213,16 @@ pub(super) async fn endless_disk_wait<T>() -> T {
 
 /// Call this after the end of the run. `None` unless the observer has asked for an inspection.
 pub(super) fn inspect(shared: &SharedWorld) -> Option<Inspection> {
-    let threads = INSPECTED.get()?;
+    INSPECTED.get()?;
     let inspector = &shared.probe.inspector;
     let tasks = std::mem::take(&mut *inspector.tasks.lock());
     for task in tasks.values().filter(|it| is_up(&shared.lock_without_time(), it.boot_id)) {
-        *inspector.waits.lock() = (threads == InspectedThreads::Tasks).then(Vec::new);
-        let mut is_waiting = false;
-        _ = probed(shared, Some(task.activity), || {
-            let poll = || task_stacks::poll_once(&mut |context| task.poll(context));
-            is_waiting = catch_unwind(AssertUnwindSafe(poll)).is_ok_and(|it| it.is_pending());
-            Poll::Ready(())
-        });
-        let waits = inspector.waits.lock().take().filter(|_| is_waiting).unwrap_or_default();
         let now = shared.lock_without_time().now;
         let idle = Duration::from_nanos(now.saturating_sub(task.last_poll.load(Relaxed)));
-        let thread = task_stacks::thread(task.activity, idle, waits);
-        inspector.found.lock().threads.extend(thread);
+        _ = probed(shared, Some(task.activity), || {
+            inspect_future(task.activity, Some(idle), &mut |context| task.poll(context));
+            Poll::Ready(())
+        });
     }
     INSPECTED.set(None);
     drop(tasks);
@@ -213,6 +232,20 @@ pub(super) fn inspect(shared: &SharedWorld) -> Option<Inspection> {
     found.threads.retain(|it| world.nodes[it.node.slot()].state != NodeState::Down);
     found.fields.retain(|it| world.nodes[it.node.slot()].state != NodeState::Down);
     Some(found)
+}
+
+/// Polls a future of a run that [is inspected](is_inspected), and lists it as a thread. A task that
+/// runs many futures side by side calls this for each of them.
+pub fn inspect_future(
+    activity: Activity,
+    idle: Option<Duration>,
+    poll: &mut dyn FnMut(&mut Context<'_>) -> Poll<()>,
+) {
+    let swap = |waits| with_current(|it| std::mem::replace(&mut *it.inspector.waits.lock(), waits));
+    let outer = swap((INSPECTED.get() == Some(InspectedThreads::Tasks)).then(Vec::new));
+    let outcome = catch_unwind(AssertUnwindSafe(|| task_stacks::poll_once(poll)));
+    let waits = swap(outer.flatten()).flatten().filter(|_| outcome.is_ok_and(|it| it.is_pending()));
+    show_threads(Vec::from_iter(task_stacks::thread(activity, idle, waits.unwrap_or_default())));
 }
 
 fn is_up(world: &World, BootId { node, boot }: BootId) -> bool {

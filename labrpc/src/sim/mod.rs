@@ -69,8 +69,9 @@ pub use duration::{DurationRange, SimDuration};
 pub(crate) use env::{OpenCall, SimEnv, SimSleep};
 pub use fork::{Fork, ForkChoice};
 pub use identity::REFUSED_BY_PEER;
+pub(crate) use inspection::mark_state;
 pub use inspection::{
-    InspectedThreads, Inspection, is_inspected, is_paused, show_field, show_threads,
+    InspectedThreads, Inspection, inspect_future, is_inspected, is_paused, show_field, show_threads,
 };
 pub use limits::{Counters, Ending, RunLimits};
 pub use node::BootFn;
@@ -80,7 +81,7 @@ pub use observe::{
 };
 pub use output::print;
 pub(crate) use probe::current_env;
-pub use probe::{Activity, RunProbe, count_instructions, within};
+pub use probe::{Activity, RunProbe, count_instructions, is_traced, within};
 pub use rule::{MessageAction, NodeSet, Rule};
 pub use view::View;
 

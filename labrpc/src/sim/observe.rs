@@ -479,6 +479,12 @@ pub trait Observer: Any + Send {
     /// Handles a [remark](super::SimHandle::remark_from) of a node.
     fn remarked(&mut self, _stamp: EventTime, _node: NodeId, _remark: &dyn std::any::Any) {}
 
+    /// Handles a [mark](crate::Env::mark_state) that follows the event with this number, and
+    /// returns whether the run ends there.
+    fn stops_at_mark(&mut self, _event: u64, _mark: crate::inspection::StateMark) -> bool {
+        false
+    }
+
     /// The run ends. Returns whether its nodes are to be [inspected](Observer::inspected).
     fn wants_inspection(&mut self) -> Option<super::InspectedThreads> {
         None

@@ -57,6 +57,12 @@ impl Activity {
     }
 }
 
+/// Whether the run of this thread [traces its activity](super::SimHandle::trace_activity).
+#[inline(always)]
+pub fn is_traced() -> bool {
+    IS_TRACED.get()
+}
+
 /// Calls `code`. If it hangs or prints, a recorded run attributes that to `activity`.
 #[inline(always)]
 pub fn within<T>(activity: impl FnOnce() -> Activity, code: impl FnOnce() -> T) -> T {

@@ -46,7 +46,7 @@ pub(super) fn poll_once(poll: &mut dyn FnMut(&mut Context<'_>) -> Poll<()>) -> P
 }
 
 /// `None` if the task has not said what it waits for.
-pub(super) fn thread(task: Activity, idle: Duration, waits: Vec<Wait>) -> Option<Thread> {
+pub(super) fn thread(task: Activity, idle: Option<Duration>, waits: Vec<Wait>) -> Option<Thread> {
     let blockage = waits.iter().map(|it| it.blockage).max()?;
     let mut awaited = Vec::from_iter(waits.iter().map(|it| &*it.what));
     awaited.sort_unstable();
@@ -66,7 +66,7 @@ pub(super) fn thread(task: Activity, idle: Duration, waits: Vec<Wait>) -> Option
         activity: format!("waits for {}", awaited.join(", or ")),
         stack,
         origin: task.source.map(|it| format!("{}:{}", it.file(), it.line())),
-        idle: Some(idle),
+        idle,
         wanted_lock: None,
         held_lock: None,
     })

@@ -22,6 +22,10 @@ const OF_LOGS: [&str; 8] = [
     "slot-order",
 ];
 
+/// Words by which Go's runtime says that a statement could not be executed.
+const GO_FAULTS: [&str; 6] =
+    ["runtime error", "nil map", "closed channel", "nil channel", "interface conversion", "sync: "];
+
 /// A line of source, and the event that it belongs to.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Excerpt {
@@ -47,7 +51,12 @@ impl Excerpt {
             return None;
         }
         if let Some(place) = first_place(&violation.detail) {
-            return Some(Excerpt::at(place, "the first place in the message above".into()));
+            // Go code that calls `panic` or exits has only noticed a mistake.
+            let is_deliberate = violation.check == "panic"
+                && place.0.ends_with(".go")
+                && !GO_FAULTS.iter().any(|it| violation.detail.contains(it));
+            return (!is_deliberate)
+                .then(|| Excerpt::at(place, "the first place in the message above".into()));
         }
         let of_event = |(at, role): (usize, &str)| {
             let place = split(events[at].source.as_deref()?).filter(|it| !is_foreign(it.0))?;
@@ -128,6 +137,8 @@ fn deciding_events(timeline: &Timeline, violation: &FailedCheck) -> Vec<(usize, 
             _ if at > violation.event || events[at].lane == 0 => None,
             // The line that sends an entry to the service decides only on the order.
             EventKind::Step if !is_go || violation.check == "apply-order" => Some("the source of"),
+            // A clerk that gets a wrong answer is not at fault.
+            EventKind::Receive if timeline.lanes[events[at].lane].client => None,
             EventKind::Receive if !is_go => Some("the handler of"),
             _ => None,
         }

@@ -7,7 +7,7 @@
 //! * [`lines`]: the file format, and the merging of the files of several nodes;
 //! * [`protocol`]: what the events of `labrpc` change in the state of a server;
 //! * [`Causality`]: which event led to which; [`story()`]: the few events that explain a failure;
-//! * [`threads`]: where the nodes wait at the end;
+//! * [`threads`]: where the nodes wait at the end; [`replicas`]: how their states differ;
 //! * [`page`]: one HTML file; [`text`]: columns for a terminal; [`export`]: Perfetto and ShiViz.
 //!
 //! The code refers to an event by its position in [`Timeline::events`]. People see its
@@ -28,6 +28,7 @@ mod note;
 pub mod page;
 mod places;
 pub mod protocol;
+pub mod replicas;
 mod state;
 mod story;
 #[cfg(test)]

@@ -27,6 +27,8 @@ pub struct Timeline {
     pub violation: Option<FailedCheck>,
     /// Where the nodes wait after the last event, if they were inspected. Files do not keep this.
     pub threads: Vec<Thread>,
+    /// Two states that should be equal, if the run has failed and shows such a pair.
+    pub difference: Option<crate::replicas::StateDifference>,
 }
 
 /// A server or a client.
@@ -228,8 +230,17 @@ impl Timeline {
     pub fn new(title: impl Into<String>) -> Timeline {
         let title = title.into();
         let lanes = vec![NodeLane::default()];
-        let (events, threads) = Default::default();
-        Timeline { title, lanes, events, threads, skipped: 0, is_checked: false, violation: None }
+        let (events, threads, violation, difference) = Default::default();
+        Timeline {
+            title,
+            lanes,
+            events,
+            threads,
+            violation,
+            difference,
+            skipped: 0,
+            is_checked: false,
+        }
     }
 
     /// The number of an event in its run, from 1.

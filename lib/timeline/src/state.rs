@@ -1,12 +1,50 @@
-//! The fields of a node, as the events of a run have left them.
+//! The state of the nodes at the end of a run.
 
+use crate::story::OF_JOBS;
 use crate::{StateChange, Timeline};
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
+
+/// The lane of the coordinator in lab 1, and how many of its fields a report shows.
+const COORDINATOR: usize = 1;
+const COORDINATOR_FIELDS: usize = 6;
 
 /// See [`StateChange::Forget`].
 const LASTING: [&str; 4] = ["durable", "disk", "clock", "cut"];
 
 impl Timeline {
+    /// The number of the event at which the run fails, or else of its last one.
+    pub fn final_event(&self) -> u64 {
+        let last = self.skipped + self.events.len() as u64;
+        self.violation.as_ref().map_or(last, |it| self.number(it.event))
+    }
+
+    /// What the inspection of a failed run has found, as titles with their sentences.
+    pub fn inspection(&self) -> Vec<(String, Vec<String>)> {
+        let places = crate::threads::blocked(self);
+        let blocked = (!places.is_empty()).then(|| ("Blocked at the end".into(), places));
+        [crate::replicas::difference(self), self.coordinator(), blocked]
+            .into_iter()
+            .flatten()
+            .collect()
+    }
+
+    /// If a job has failed: the fields of its coordinator that have changed last.
+    fn coordinator(&self) -> Option<(String, Vec<String>)> {
+        self.violation.as_ref().filter(|it| OF_JOBS.contains(&&*it.check))?;
+        let written =
+            self.last_fields(COORDINATOR).into_iter().filter_map(|(name, (value, at))| {
+                let line = self.events[at].source.as_ref().filter(|_| name.contains('.'))?;
+                Some((
+                    Reverse(at),
+                    format!("{name} is {value} since e{}  [{line}]", self.number(at)),
+                ))
+            });
+        let latest = BTreeMap::from_iter(written).into_values().take(COORDINATOR_FIELDS);
+        Some(("The coordinator at the end".into(), Vec::from_iter(latest)))
+            .filter(|it| !it.1.is_empty())
+    }
+
     /// By name: the value of each field after the last event, and the event that has set it.
     pub fn last_fields(&self, lane: usize) -> BTreeMap<&str, (&str, usize)> {
         let mut fields = BTreeMap::<&str, (&str, usize)>::new();

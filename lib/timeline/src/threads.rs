@@ -10,6 +10,8 @@ use std::time::Duration;
 
 /// A report names at most this many places.
 const MOST_PLACES: usize = 5;
+/// It shows this many calls of each, because the innermost is often a small helper.
+const SHOWN_CALLS: usize = 3;
 /// More threads than a node has peers wait at one place only if they have piled up.
 const PILE: usize = 8;
 /// A thread that has run more recently is not stuck.
@@ -67,8 +69,10 @@ fn activity(group: &[&Thread]) -> String {
 fn suspects(timeline: &Timeline) -> Vec<Vec<&Thread>> {
     let Some(violation) = &timeline.violation else { return Vec::new() };
     let is_named = |it: &&Thread| mentions(&violation.detail, node_name(timeline, it));
-    let is_stuck = |it: &&Thread| it.idle.is_none_or(|idle| idle >= LONG_IDLE);
-    let mut groups = groups(timeline.threads.iter().filter(is_stuck), 1);
+    // The holder of a lock can keep it through many short waits.
+    let is_stuck =
+        |it: &&Thread| it.held_lock.is_some() || it.idle.is_none_or(|idle| idle >= LONG_IDLE);
+    let mut groups = groups(timeline.threads.iter().filter(is_stuck), SHOWN_CALLS);
     groups.retain(|group| {
         let thread = group[0];
         let has_pile = group.chunk_by(|a, b| a.node == b.node).any(|it| it.len() > PILE);
@@ -99,7 +103,22 @@ fn suspects(timeline: &Timeline) -> Vec<Vec<&Thread>> {
 }
 
 fn node_name<'a>(timeline: &'a Timeline, thread: &Thread) -> &'a str {
-    &timeline.lanes[thread.node.slot()].name
+    let lane = &timeline.lanes[thread.node.slot()];
+    // In the Go labs, one process has the clerks of all clients.
+    if lane.client && thread.number.is_some() { "clients" } else { &lane.name }
+}
+
+/// The threads that the program has not started itself, such as the operations of clients. A loop
+/// of retries is stuck although it never waits for long.
+fn awaited(timeline: &Timeline) -> Vec<Vec<&Thread>> {
+    let Some(violation) = &timeline.violation else { return Vec::new() };
+    let is_called = |it: &&Thread| it.origin.is_none() && !it.stack.is_empty();
+    let mut groups = groups(timeline.threads.iter().filter(is_called), SHOWN_CALLS);
+    groups.sort_by_key(|group| {
+        let is_named = group.iter().any(|it| mentions(&violation.detail, node_name(timeline, it)));
+        Reverse((timeline.lanes[group[0].node.slot()].client, is_named, group.len()))
+    });
+    groups
 }
 
 /// A sentence for each place at which threads may be stuck when the run fails.
@@ -111,15 +130,25 @@ pub fn blocked(timeline: &Timeline) -> Vec<String> {
         (None, Some(lock)) => locks.insert(lock.clone()),
         _ => true,
     };
-    let shown = Vec::from_iter(groups.iter().filter(is_new).take(MOST_PLACES));
+    let mut shown = Vec::from_iter(groups.iter().filter(is_new).take(MOST_PLACES));
+    let more = (groups.len() > shown.len()).then(|| "`debug` shows further places.".to_owned());
+    let is_client = |group: &Vec<&Thread>| timeline.lanes[group[0].node.slot()].client;
+    let awaited = awaited(timeline);
+    if !shown.iter().any(|it| is_client(it)) {
+        let is_wanted = |it: &&Vec<&Thread>| groups.is_empty() || is_client(it);
+        shown.extend(awaited.iter().filter(is_wanted).take(if groups.is_empty() { 2 } else { 1 }));
+    }
     let sentence = |group: &Vec<&Thread>| {
         let nodes = BTreeSet::from_iter(group.iter().map(|it| (it.node, node_name(timeline, it))));
         let nodes = Vec::from_iter(nodes.into_iter().map(|it| it.1)).join(" ");
         let Thread { stack, origin, noun, .. } = group[0];
+        let mut calls = stack.iter().take(SHOWN_CALLS).map(call_text);
         let started = || format!("the {noun} from {}", origin.as_deref().unwrap_or_default());
-        format!("{nodes}: {} {}", stack.first().map_or_else(started, call_text), activity(group))
+        let innermost = calls.next().unwrap_or_else(started);
+        let callers = String::from_iter(calls.map(|it| format!(", called by {it}")));
+        let comma = if callers.is_empty() { "" } else { "," };
+        format!("{nodes}: {innermost}{callers}{comma} {}", activity(group))
     };
-    let more = (groups.len() > shown.len()).then(|| "`debug` shows further places.".to_owned());
     shown.into_iter().map(sentence).chain(more).collect()
 }
 
@@ -220,6 +249,17 @@ mod tests {
         assert_eq!(lines.len(), 3, "{lines:#?}");
         assert_eq!(blocked(&failed("progress", &[thread(2, Blockage::Reply, [None; 2])])), [""; 0]);
         assert_eq!(blocked(&failed("progress", &threads[..1])), [""; 0]);
+    }
+
+    #[test]
+    fn a_loop_of_retries_is_shown_with_its_callers() {
+        let mut retrying = thread(2, Blockage::Outside, [None; 2]);
+        retrying.stack.push(Frame { function: "get".into(), place: None });
+        (retrying.origin, retrying.idle) = (None, Some(Duration::ZERO));
+        assert_eq!(
+            blocked(&failed("progress", &[retrying])),
+            ["S1: f (a.go:2), called by get, waits"]
+        );
     }
 
     #[test]

@@ -18,6 +18,7 @@
 #![warn(missing_docs)]
 #![cfg_attr(not(feature = "labs"), allow(dead_code, unused_imports))]
 
+mod comparison;
 mod execution;
 mod monitor;
 mod protocols;

@@ -5,12 +5,16 @@ use super::source::SourceArgs;
 use super::{OK, Usage, show, suggest};
 use crate::campaign::hang::run_or_report;
 use crate::campaign::layout::{format_count, joined, wrapped};
-use crate::runner::Record;
+use crate::plan::Plan;
+use crate::runner::{Record, RunReport};
 use crate::scenario::Suite;
+use crate::system::System;
 use labrpc::NodeId;
 use labrpc::sim::paths::is_directory;
 use labrpc::sim::{DiskVersion, DiskView, Inspection};
 use std::path::{Component, Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
 use timeline::{Timeline, shown_source, threads};
 
 #[derive(clap::Args)]
@@ -44,28 +48,20 @@ enum InspectedView {
 }
 
 /// A run that has stopped.
-struct StoppedRun<'a> {
+struct StoppedRun {
     timeline: Timeline,
-    inspection: &'a Inspection,
+    inspection: Arc<Inspection>,
 }
 
 pub(super) fn debug(suites: &[Suite], args: &DebugArgs) -> Result<u8, Usage> {
     let run = args.source.choose(suites, &args.what)?;
-    if args.at == Some(0) {
-        return Err(Usage("there is no event e0; the first one is e1".into()));
-    }
     let record = Record::Inspected(args.at.unwrap_or(u64::MAX));
     let report = match run_or_report(&run.suite.system, &run.plan, record, run.timeout) {
         Ok(report) => report,
         Err(stuck) => return Ok(run.report_hang(&stuck)),
     };
-    if let Some(event) = args.at.filter(|at| *at > report.events) {
-        let last = report.events;
-        return Err(Usage(format!("there is no event e{event}; the run ends at e{last}")));
-    }
-    let inspection = report.recording.as_ref().and_then(|it| it.inspection.as_deref());
-    let inspection = inspection.expect("the run was asked for an inspection");
-    let run = StoppedRun { timeline: report.timeline(), inspection };
+    args.at.into_iter().try_for_each(|event| check_event(event, report.events))?;
+    let run = StoppedRun::of(&report);
     let lanes = run.lanes(args.node.as_deref())?;
     let text = match &args.export {
         Some(directory) => {
@@ -78,7 +74,34 @@ pub(super) fn debug(suites: &[Suite], args: &DebugArgs) -> Result<u8, Usage> {
     Ok(OK)
 }
 
-impl StoppedRun<'_> {
+/// Refuses an event that a run with this last one does not have.
+pub(super) fn check_event(event: u64, last: u64) -> Result<(), Usage> {
+    match event {
+        0 => Err(Usage("there is no event e0; the first one is e1".into())),
+        _ if event > last => {
+            Err(Usage(format!("there is no event e{event}; the run ends at e{last}")))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// What a page shows of the nodes after an event. `None` if they show nothing, or the run hangs.
+pub(super) fn for_page(
+    (system, plan): (&System, &Plan),
+    event: u64,
+    timeout: Duration,
+) -> Option<(u64, String)> {
+    let run = StoppedRun::of(&run_or_report(system, plan, Record::Inspected(event), timeout).ok()?);
+    Some((event, run.views(&run.lanes(None).ok()?, None).ok()?))
+}
+
+impl StoppedRun {
+    fn of(report: &RunReport) -> StoppedRun {
+        let inspection = report.recording.as_ref().and_then(|it| it.inspection.clone());
+        let inspection = inspection.expect("the run was asked for an inspection");
+        StoppedRun { timeline: report.timeline(), inspection }
+    }
+
     fn heading(&self) -> String {
         let Timeline { title, events, .. } = &self.timeline;
         let Some(last) = events.len().checked_sub(1) else { return format!("{title}\n") };

@@ -293,7 +293,13 @@ impl FailureStore<'_> {
         write(PLAN_FILE, plan.to_json())?;
         // The page can travel without its directory, so its commands name the seed.
         let by_seed = RunCommands::of_job(&program(), &Job::of(plan)).for_page(&timeline);
-        let page = RunPage { commands: by_seed, ..RunPage::of(&timeline) };
+        let inspected =
+            super::debug::for_page((&suite.system, plan), timeline.final_event(), self.timeout);
+        let page = RunPage {
+            commands: by_seed,
+            inspected: Vec::from_iter(inspected),
+            ..RunPage::of(&timeline)
+        };
         write(PAGE_FILE, page.to_html_with(excerpt_of(&timeline).as_ref()))?;
         if !timeline.threads.is_empty() {
             let of_node = |(lane, node): (usize, &timeline::NodeLane)| {

@@ -1,5 +1,6 @@
 //! `view`: writes a run as a page, or in the format of another viewer.
 
+use super::debug::{check_event, for_page};
 use super::event_files::{EventFiles, has_events};
 use super::source::{ChosenRun, SourceArgs, protect};
 use super::{OK, Usage, show, write};
@@ -24,6 +25,10 @@ pub struct ViewArgs {
     /// you omit the value, the same run is shown without its planted bug.
     #[arg(long, value_name = "RUN")]
     against: Option<Option<String>>,
+    /// Add the state, stacks and files of all nodes after this event, such as e4711, to the page.
+    /// You can repeat this option [default: the event at which the run fails or ends].
+    #[arg(long, value_name = "EVENT", value_parser = super::replay::event_number)]
+    at: Vec<u64>,
     /// Output format, either an HTML page or input for another tool.
     #[arg(long, value_enum, default_value = "html")]
     format: ViewFormat,
@@ -69,12 +74,30 @@ pub fn view(suites: &[Suite], args: &ViewArgs) -> Result<u8, Usage> {
     let seed = if let ViewInput::Run(run) = &first { Some(run.plan.seed) } else { None };
     let second = second_input(suites, args, seed, files)?;
     let commands = if let ViewInput::Run(run) = &first { Some(run.commands.clone()) } else { None };
+    let is_page = args.format == ViewFormat::Html;
+    let replayed = match &first {
+        ViewInput::Run(run) if is_page => Some((&run.suite.system, run.plan.clone(), run.timeout)),
+        _ if args.at.is_empty() => None,
+        _ if is_page => return Err(Usage("event files are not executed; leave out --at".into())),
+        _ => {
+            return Err(Usage("only a page can show the nodes; leave out --at or --format".into()));
+        }
+    };
     let mut code = OK;
     let run = first.into_timeline(&mut code);
+    let last = run.skipped + run.events.len() as u64;
+    args.at.iter().try_for_each(|event| check_event(*event, last))?;
+    let events =
+        if args.at.is_empty() && code == OK { vec![run.final_event()] } else { args.at.clone() };
+    let inspect = |event| {
+        let (system, plan, timeout) = replayed.as_ref()?;
+        for_page((system, plan), event, *timeout)
+    };
+    let inspected = events.into_iter().filter_map(inspect).collect();
     let against = second.map(|second| second.into_timeline(&mut code));
     let excerpt = if commands.is_some() { excerpt_of(&run) } else { Excerpt::of(&run) };
     let commands = commands.map_or(Vec::new(), |commands| commands.for_page(&run));
-    let page = RunPage { against: against.as_ref(), commands, ..RunPage::of(&run) };
+    let page = RunPage { against: against.as_ref(), commands, inspected, ..RunPage::of(&run) };
     let bytes = match args.format {
         ViewFormat::Html => page.to_html_with(excerpt.as_ref()).into(),
         ViewFormat::Json => lines::write(&run).into(),

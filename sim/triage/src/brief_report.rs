@@ -80,8 +80,8 @@ pub fn brief_text(
     after.extend(run.and_then(own_settings).into_iter().flatten());
     after.extend(end);
     let events = timeline.as_ref().map(|it| key_events(it, needed, before.len() + after.len()));
-    let blocked = timeline.as_ref().map(blocked_lines);
-    joined([before, events.unwrap_or_default(), blocked.unwrap_or_default(), after].concat())
+    let found = timeline.as_ref().map(inspection_lines);
+    joined([before, events.unwrap_or_default(), found.unwrap_or_default(), after].concat())
 }
 
 /// The message of a check. If it is too long, the states of servers that it does not single out are
@@ -128,14 +128,13 @@ fn key_events(timeline: &Timeline, needed: Option<FaultCounts>, other: usize) ->
     [vec![title], lines(&shown), omitted.unwrap_or_default()].concat()
 }
 
-/// A title, and the threads that may explain a timeout. Empty if there are none.
-pub fn blocked_lines(timeline: &Timeline) -> Vec<String> {
-    let places = timeline::threads::blocked(timeline);
-    let title = (!places.is_empty()).then(|| "  Blocked at the end:".to_owned());
-    title
-        .into_iter()
-        .chain(places.iter().flat_map(|it| wrapped("    ", 8, &printable(it))))
-        .collect()
+/// What the inspection of the nodes has found.
+pub fn inspection_lines(timeline: &Timeline) -> Vec<String> {
+    let lines_of = |(title, sentences): (String, Vec<String>)| {
+        let lines = sentences.into_iter().flat_map(|it| wrapped("    ", 8, &printable(&it)));
+        wrapped("  ", 6, &format!("{title}:")).into_iter().chain(lines)
+    };
+    timeline.inspection().into_iter().flat_map(lines_of).collect()
 }
 
 /// The place and the line, as a compiler shows them.

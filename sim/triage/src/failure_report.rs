@@ -1,7 +1,7 @@
 //! The long report of a failed run: which check failed, how to replay the run, and the last events
 //! with one column for each server.
 
-use crate::brief_report::{blocked_lines, excerpt_lines};
+use crate::brief_report::{excerpt_lines, inspection_lines};
 use crate::finding::Finding;
 use crate::layout::format_count;
 use crate::layout::{joined, labelled};
@@ -96,8 +96,8 @@ pub fn finding_text(
             report.sampled.iter().for_each(|drawn| _ = writeln!(text, "      {drawn}"));
         }
         text += &events_text(&timeline, report.trace_level(), screen);
-        let blocked = joined(blocked_lines(&timeline));
-        text.extend((!blocked.is_empty()).then(|| format!("\n{blocked}")));
+        let found = joined(inspection_lines(&timeline));
+        text.extend((!found.is_empty()).then(|| format!("\n{found}")));
         text.extend(excerpt(&timeline).map(|it| format!("\n{}", joined(excerpt_lines(&it)))));
     }
     text

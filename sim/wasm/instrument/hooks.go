@@ -20,9 +20,15 @@ func (r *rewriter) walk(root ast.Node) {
 		case *ast.CaseClause:
 			return r.markList(node.Body)
 		case *ast.CommClause:
+			if receive, isAssigned := node.Comm.(*ast.AssignStmt); isAssigned {
+				r.taking(receive.Lhs[0], node.Colon+1)
+			}
 			return r.markList(node.Body)
 		case *ast.AssignStmt:
 			r.assignment(node)
+			if first, isUnary := node.Rhs[0].(*ast.UnaryExpr); isUnary && first.Op == token.ARROW && r.isInList[node] {
+				r.taking(node.Lhs[0], node.End())
+			}
 		case *ast.IncDecStmt:
 			r.target(node.X)
 		case *ast.RangeStmt:
@@ -194,7 +200,27 @@ func (r *rewriter) loop(statement *ast.RangeStmt) {
 			r.insert(statement.Body.Lbrace+1, fmt.Sprintf(" %s.Write(&%s, %d);", probe, name.Name, r.siteOf(name)))
 		}
 	}
+	if is[*types.Chan](r, statement.X) {
+		r.taking(statement.Key, statement.Body.Lbrace+1)
+	}
 	r.walk(statement.Body)
+}
+
+// taking adds a hook at this position, if a service has just received a message of Raft into the
+// variable.
+func (r *rewriter) taking(variable ast.Expr, at token.Pos) {
+	name, isName := variable.(*ast.Ident)
+	if !isName || name.Name == "_" || strings.HasPrefix(r.own.Name(), "raft") {
+		return
+	}
+	has := func(field string, kind types.BasicKind) bool {
+		found, _, _ := types.LookupFieldOrMethod(r.info.TypeOf(name), true, r.own, field)
+		return found != nil && found.Type() == types.Typ[kind]
+	}
+	// A closed channel of pointers would give nil.
+	if is[*types.Struct](r, name) && has("CommandValid", types.Bool) && has("CommandIndex", types.Int) {
+		r.insert(at, fmt.Sprintf("; %s.Taking(%s.CommandValid, %[2]s.CommandIndex, %d);", probe, name.Name, r.siteOf(name)))
+	}
 }
 
 func (r *rewriter) send(statement *ast.SendStmt) {

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use labgob::size_of_number;
 
 /// The entry of an existing key. [`kvapi::KeyInfo`] explains the numbers.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Slot {
     value: Vec<u8>,
     /// The digest of the value, if it is known. A slot that is only read never needs it.
@@ -20,6 +20,21 @@ pub(crate) struct Slot {
     pub flags: u32,
     /// `None` if the key never expires.
     pub deadline: Option<Deadline>,
+}
+
+/// Leaves out the cached digest, so that equal entries look equal.
+impl std::fmt::Debug for Slot {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Slot { value, digest: _, version, revision, value_revision, flags, deadline } = self;
+        f.debug_struct("Slot")
+            .field("value", &Bytes::copy_from_slice(value))
+            .field("version", version)
+            .field("revision", revision)
+            .field("value_revision", value_revision)
+            .field("flags", flags)
+            .field("deadline", deadline)
+            .finish()
+    }
 }
 
 impl Slot {

@@ -261,6 +261,7 @@ impl<M: StateMachine> Driver<M> {
                 self.replica = Replica::new(self.config, settings.clone());
                 open(settings)?
             };
+        self.mark_state(true);
         self.observe(|replica| Observation::Restored {
             index: last.index,
             digest: replica.digest(),

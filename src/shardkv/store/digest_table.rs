@@ -4,6 +4,7 @@
 //! Therefore each change subtracts the row's old digest from the sum and adds the new one.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 /// A row of a [`DigestTable`].
 pub(crate) trait Digested<K> {
@@ -11,11 +12,17 @@ pub(crate) trait Digested<K> {
     fn digest(&self, key: &K) -> u64;
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(crate) struct DigestTable<K, V> {
     rows: BTreeMap<K, V>,
     /// The sum of the digests of all rows.
     sum: u64,
+}
+
+impl<K: fmt::Debug, V: fmt::Debug> fmt::Debug for DigestTable<K, V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.rows.fmt(f)
+    }
 }
 
 impl<K: Ord, V: Digested<K>> DigestTable<K, V> {

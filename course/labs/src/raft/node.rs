@@ -10,7 +10,7 @@ use crate::Env;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::channel::mpsc;
-use labrpc::sim::{Activity, within};
+use labrpc::sim::{Activity, is_inspected, is_traced, within};
 use labrpc::{EntryPayload, Event, Index, Kind, NodeId, Rng, Role, SourceLine, Term, Time, lock};
 use std::future::poll_fn;
 use std::panic::Location;
@@ -167,7 +167,10 @@ impl RaftNode {
         let mut io = Io { env: env.clone(), rng, now: node.now(), changes, effects, deferred };
         let raft = within(|| Activity::function(node.id(), "new"), || new(config, saved, &mut io));
         let (service, applies) = mpsc::unbounded();
-        let mut driver = NodeDriver { raft, io, file: Some(file), reported, service, timer: None };
+        let (timer, delivered, show_service) = Default::default();
+        let file = Some(file);
+        let mut driver =
+            NodeDriver { raft, io, file, reported, service, timer, delivered, show_service };
         driver.finish_step(false);
         let server = RaftNode(Arc::new(Mutex::new(driver)));
         node.spawn(server.clone().run(node.clone()));
@@ -199,6 +202,19 @@ impl RaftNode {
         lock(&self.0).raft.status().state.log.bytes()
     }
 
+    /// Calls `show` when a run has stopped for inspection.
+    pub(crate) fn on_inspection(&self, show: impl Fn() + Send + 'static) {
+        lock(&self.0).show_service = Some(Box::new(show));
+    }
+
+    /// In a recorded run: the index of the last message that the service has taken. `None` unless
+    /// it contains these bytes, since a service may take several messages before it applies one.
+    pub(crate) fn index_of_last_taken(&self, part: &[u8]) -> Option<Index> {
+        let driver = lock(&self.0);
+        let (index, bytes) = driver.delivered.iter().nth_back(driver.service.len())?;
+        (part.is_empty() || bytes.windows(part.len()).any(|it| it == part)).then_some(*index)
+    }
+
     /// A step on behalf of the service.
     #[track_caller]
     fn call<T>(&self, name: &'static str, step: impl FnOnce(&mut dyn Raft, &mut Io) -> T) -> T {
@@ -219,6 +235,9 @@ impl RaftNode {
         let mut alarm = node.sleep_until(Time::NEVER);
         poll_fn(|context| {
             let mut driver = lock(&self.0);
+            if is_inspected() {
+                driver.show_service.iter().for_each(|show| show());
+            }
             while let Poll::Ready(received) = node.poll_recv(context) {
                 let Ok(message) = labgob::decode::<Message>(&received.body) else { continue };
                 let is_install = matches!(message, Message::InstallSnapshot(_));
@@ -256,6 +275,9 @@ struct NodeDriver {
     service: mpsc::UnboundedSender<ApplyMsg>,
     /// The deadline for which the task of the node waits, and this task.
     timer: Option<(Time, Waker)>,
+    /// What `service` has got, if the run is recorded.
+    delivered: Vec<(Index, Bytes)>,
+    show_service: Option<Box<dyn Fn() + Send>>,
 }
 
 impl NodeDriver {
@@ -290,8 +312,14 @@ impl NodeDriver {
                         let _ = node.halt(&why.to_string()).now_or_never();
                     }
                 }
-                // A service that has stopped reading needs no more entries.
-                RaftEffect::Apply(message) => _ = self.service.unbounded_send(message),
+                RaftEffect::Apply(message) => {
+                    self.delivered.extend(is_traced().then(|| match &message {
+                        ApplyMsg::Command { index, command } => (*index, command.clone()),
+                        ApplyMsg::Snapshot(snapshot) => (snapshot.index, snapshot.data.clone()),
+                    }));
+                    // A service that has stopped reading needs no more entries.
+                    _ = self.service.unbounded_send(message);
+                }
             }
         }
         if wins_at_once {

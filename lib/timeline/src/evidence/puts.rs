@@ -45,8 +45,8 @@ pub(super) fn forgotten_attempt(timeline: &Timeline, violation: &FailedCheck) ->
          even after it switches to another server or group.",
         timeline.number(first)
     );
-    let line = Some((arrival, "which gets the last answer"));
-    Some(Evidence { events: vec![first, answer], line, lesson: Some(lesson) })
+    // The mistake can be in any caller of the function that gets the last answer.
+    Some(Evidence { events: vec![first, arrival], line: None, lesson: Some(lesson) })
 }
 
 /// A put of a missing key has been refused for its version.

@@ -39,12 +39,20 @@ pub struct RunPage<'a> {
     pub explanation: Option<&'a Explanation>,
     /// Shell commands for the reader, each after its purpose.
     pub commands: Vec<(&'static str, String)>,
+    /// The state, stacks and files of the nodes as text, by the numbers of some events of the run.
+    pub inspected: Vec<(u64, String)>,
 }
 
 impl<'a> RunPage<'a> {
     /// The page of a run alone.
     pub fn of(run: &'a Timeline) -> RunPage<'a> {
-        RunPage { run, against: None, explanation: None, commands: Vec::new() }
+        RunPage {
+            run,
+            against: None,
+            explanation: None,
+            commands: Vec::new(),
+            inspected: Vec::new(),
+        }
     }
 
     /// The file. Equal content gives equal bytes.
@@ -84,7 +92,7 @@ impl<'a> RunPage<'a> {
                 "checked": run.is_checked,
                 "violation": run.violation,
                 "story": story(run),
-                "blocked": crate::threads::blocked(run).join("\n"),
+                "inspection": run.inspection(),
                 "shapes": columns.shapes(),
             }));
             columns.append_to(&mut bytes);
@@ -95,6 +103,7 @@ impl<'a> RunPage<'a> {
             "explanation": self.explanation,
             "noReturn": self.explanation.and_then(Explanation::largest_jump).map(|it| it.after.event),
             "commands": self.commands,
+            "inspected": self.inspected,
             "excerpt": excerpt.map(|it| json!({"place": it.place(), "code": it.listing()})),
         });
         [format!("{head}\n").into_bytes(), bytes].concat()

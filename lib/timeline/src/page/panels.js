@@ -51,6 +51,22 @@ function showInspect(commands, run, e) {
   if (name) fill("inspect", !run.isSecond && commandRows(name, `${text} --at e${run.number(e)}`));
 }
 
+/** The state, stacks and files at an event, if the page has them. Otherwise, links to such events. */
+function showInspected(inspected, run, e) {
+  const own = run.isSecond ? [] : inspected;
+  const [, text] = own.find(([number]) => number === run.number(e)) ?? [];
+  const links = own.map(([number]) => [" ", link(run, run.position(number), "", `e${number}`)]);
+  const view = (part) => {
+    const [title, ...lines] = part.split("\n");
+    return make("details", make("summary", title.replace(/:$/, "")), make("pre", lines.join("\n")));
+  };
+  fill(
+    "inspected",
+    text && [make("h2", `Inside the nodes after e${run.number(e)}`), text.split("\n\n").map(view)],
+    !text && own.length > 0 && make("p", make("small", "See inside the nodes after"), links),
+  );
+}
+
 function showStory({ runs, difference, explanation, commands, excerpt }) {
   const [run] = runs;
   const { violation, story } = run;
@@ -64,9 +80,11 @@ function showStory({ runs, difference, explanation, commands, excerpt }) {
   );
   fill("detail", violation?.detail.split("\n")[0] ?? run.title);
   const section = (title, ...rows) => present(rows).length > 0 && [make("h2", title), rows];
-  const blocked = (it) =>
-    it.blocked && [runs[1] && make("small", it.title), make("pre", it.blocked)];
-  fill("blocked", section("Blocked at the end", runs.map(blocked)));
+  const found = (it) =>
+    it.inspection.map(([title, lines]) =>
+      section(title, runs[1] && make("small", it.title), make("pre", lines.join("\n"))),
+    );
+  fill("found", runs.map(found));
   const codeLine = (line) => make(line.startsWith(">") ? "mark" : "span", line);
   const command = ([name, text]) =>
     name === "Inspect"

@@ -4,7 +4,8 @@
 use crate::{EventKind, FailedCheck, Timeline, TimelineEvent};
 
 /// The checks that judge the whole job. The others are about the last steps of one worker.
-const OF_JOBS: [&str; 4] = ["job-output", "job-finishes", "needless-repeat", "parallel-tasks"];
+pub(crate) const OF_JOBS: [&str; 4] =
+    ["job-output", "job-finishes", "needless-repeat", "parallel-tasks"];
 
 /// Lists of candidates, as for any story. `None` if the violation is not one of a job.
 pub(super) fn threads(timeline: &Timeline, violation: &FailedCheck) -> Option<Vec<Vec<usize>>> {
@@ -60,9 +61,14 @@ fn origin_of_last_file(timeline: &Timeline, violation: &FailedCheck) -> Option<V
     let is_of_panic = |at: &usize| {
         violation.detail.starts_with(&format!("{} panicked", timeline.lanes[events[*at].lane].name))
     };
-    let read = steps_before(events.len()).find(is_of_panic)?;
-    let text = &events[read].text;
-    let file = text.strip_prefix("reads `").or(text.strip_prefix("fails to open `"))?;
+    let file_of = |at: usize| {
+        let text = &events[at].text;
+        Some((at, text.strip_prefix("reads `").or(text.strip_prefix("fails to open `"))?))
+    };
+    // Deferred calls can remove files between the panic and its report.
+    let is_cleanup = |at: &usize| events[*at].text.starts_with("removes ");
+    let (read, file) =
+        file_of(steps_before(events.len()).filter(is_of_panic).find(|it| !is_cleanup(it))?)?;
     let about = |name: &str, end| {
         let quoted = format!("`{name}");
         Vec::from_iter(steps_before(end).filter(|at| events[*at].text.contains(&quoted)).take(3))

@@ -9,6 +9,8 @@ mod faults;
 mod jobs;
 mod services;
 
+pub(crate) use jobs::OF_JOBS;
+
 pub use faults::{FaultCounts, key_sentence};
 
 use crate::DeliveryOutcome::{Cut, Duplicated, Late, Lost};
@@ -221,10 +223,10 @@ fn remarks(timeline: &Timeline, violation: &FailedCheck) -> Vec<Vec<usize>> {
     let latest = |count, is: &dyn Fn(&TimelineEvent) -> bool| -> Vec<usize> {
         (0..events.len()).rev().filter(|at| is(&events[*at])).take(count).collect()
     };
-    let mut threads = vec![
-        latest(3, &|it| matches!(it.simulator_note(), Some(SimulatorNote::Tester(_)))),
-        latest(1, &|it| it.kind == EventKind::Receive && it.text.contains(MALFORMED)),
-    ];
+    let mut notes = latest(3, &|it| matches!(it.simulator_note(), Some(SimulatorNote::Tester(_))));
+    notes.dedup_by_key(|at| &events[*at].text);
+    let mut threads =
+        vec![notes, latest(1, &|it| it.kind == EventKind::Receive && it.text.contains(MALFORMED))];
     let last = &timeline.events[violation.event];
     threads.push(latest(2, &|it| {
         let is_close = it.lane == last.lane && last.time.saturating_sub(it.time) <= RACE_WINDOW;

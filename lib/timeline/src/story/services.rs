@@ -6,9 +6,10 @@ use crate::calls::{
     CallText, answers_to, claims_of, horizon_of, mentions, operations_of, receives_snapshot,
     request_of, shard_of, steps_of,
 };
+use crate::evidence::Evidence;
 use crate::model::is_election;
 use crate::{EventKind, FailedCheck, Timeline, TimelineEvent};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The checks that judge a server, and not what a client gets.
 const OF_SERVERS: &str = "panic data-race deadlock endless-loop memory-limit election-safety \
@@ -49,8 +50,34 @@ pub(super) fn threads(timeline: &Timeline, violation: &FailedCheck) -> Option<Ve
             .push(run.latest(3, |it| it.text.starts_with("controller ") && is_telling(&it.text)));
     }
     let servers = Vec::from_iter(threads.iter().flatten().map(|at| events[*at].lane));
+    let evidence = Evidence::of(timeline).map(|it| it.events).unwrap_or_default();
+    let answers = evidence.iter().chain(threads.iter().filter_map(|it| it.first()));
+    threads.insert(0, effects_of(timeline, answers.copied()));
     threads.extend(run.fates(&servers));
     Some(threads)
+}
+
+/// For each answer: a change of the service's fields while its server worked on it. The line that
+/// has run least often is the one that is most particular to this request.
+fn effects_of(timeline: &Timeline, answers: impl Iterator<Item = usize>) -> Vec<usize> {
+    let events = &timeline.events;
+    let line_of = |at: usize| {
+        let is_write =
+            events[at].text.starts_with("sets ") && !events[at].text.starts_with("sets Raft.");
+        events[at].source.as_deref().filter(|_| is_write)
+    };
+    let mut counts = BTreeMap::<&str, usize>::new();
+    (0..events.len()).filter_map(line_of).for_each(|line| *counts.entry(line).or_default() += 1);
+    // Bookkeeping changes with every command.
+    let usual = counts.values().max().map_or(0, |most| most / 2);
+    let effect_of = |answer: usize| {
+        CallText::answer(&events[answer])?;
+        let work = (request_of(timeline, answer)?..answer)
+            .filter(|at| events[*at].lane == events[answer].lane);
+        let (count, write) = work.filter_map(|at| Some((counts[line_of(at)?], at))).min()?;
+        (count <= usual).then_some(write)
+    };
+    answers.filter_map(effect_of).take(2).collect()
 }
 
 impl ServiceRun<'_> {
@@ -121,7 +148,7 @@ impl ServiceRun<'_> {
     }
 
     /// What has happened to the servers that gave these answers, and to their groups.
-    fn fates(&self, servers: &[usize]) -> [Vec<usize>; 5] {
+    fn fates(&self, servers: &[usize]) -> [Vec<usize>; 4] {
         let lanes = &self.timeline.lanes;
         let servers = Vec::from_iter(servers.iter().copied().filter(|it| !lanes[*it].client));
         let in_groups = |lane: usize| {
@@ -133,12 +160,6 @@ impl ServiceRun<'_> {
         crashes.dedup_by_key(|at| self.timeline.events[*at].time);
         crashes.sort_by_key(|at| std::cmp::Reverse(joint_crashes(self.timeline, *at).len()));
         crashes.truncate(2);
-        let is_of_shards = |it: &TimelineEvent| {
-            let name = it.text.strip_prefix("sets ").and_then(|it| it.split(' ').next());
-            let name = name.and_then(|it| it.split_once('.')).filter(|(of, _)| *of != "Raft");
-            let name = name.map(|(_, name)| name.to_lowercase()).unwrap_or_default();
-            it.source.is_some() && ["conf", "cfg", "shard"].iter().any(|word| name.contains(word))
-        };
         let elections = self.latest(usize::MAX, |it| is_election(it) && in_groups(it.lane));
         let group_of = |at: &usize| &lanes[self.timeline.events[*at].lane].group;
         let replaces =
@@ -149,7 +170,6 @@ impl ServiceRun<'_> {
         [
             crashes,
             self.latest(1, |it| receives_snapshot(it) && servers.contains(&it.lane)),
-            self.latest(2, |it| servers.first() == Some(&it.lane) && is_of_shards(it)),
             changes.take(1).collect(),
             cuts.into_iter().filter(begins).take(1).collect(),
         ]

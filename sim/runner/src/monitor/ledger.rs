@@ -43,8 +43,7 @@ pub struct RunLedger {
     pub recording: Option<Recording>,
     /// See [`Record::WithSamples`].
     pub sample_one_in: Option<u64>,
-    /// See [`Record::Inspected`].
-    pub(super) is_inspected: bool,
+    pub(super) record: Record,
     /// The servers whose durable data a fault has changed at any time.
     pub ever_damaged: BTreeSet<NodeId>,
     /// The system's own checks.
@@ -76,7 +75,7 @@ impl RunLedger {
             recording: (record != Record::Nothing)
                 .then(|| Recording::new(system.clone(), plan.clone(), narrator)),
             sample_one_in: if let Record::WithSamples(n) = record { Some(n) } else { None },
-            is_inspected: matches!(record, Record::Inspected(_)),
+            record,
             options: system.options(),
             ever_damaged: BTreeSet::new(),
             checkers: system.checkers(&plan),

@@ -20,6 +20,8 @@ pub use traffic::{Traffic, TrafficCounter};
 pub use triggers::Fired;
 pub use waiters::Interest;
 
+use crate::Record;
+use labrpc::inspection::StateMark;
 use labrpc::sim::{EventTime, Observed, Observer, SimCommand, SimHandle, View};
 use labrpc::sim::{InspectedThreads, Inspection};
 use labrpc::{NodeId, SourceLine};
@@ -68,12 +70,20 @@ impl Observer for Monitor {
         }
     }
 
+    fn stops_at_mark(&mut self, event: u64, mark: StateMark) -> bool {
+        let ledger = self.0.ledger();
+        let Some(recording) = &mut ledger.recording else { return false };
+        recording.marks.push((event, mark));
+        ledger.record == Record::AtMark(recording.marks.len() - 1)
+    }
+
     fn wants_inspection(&mut self) -> Option<InspectedThreads> {
         let ledger = self.0.ledger();
         ledger.recording.as_ref()?;
         let is_timeout = |it: &Violation| TIMEOUTS.split(' ').any(|check| check == it.check);
+        let is_inspected = matches!(ledger.record, Record::Inspected(_) | Record::AtMark(_));
         let has_guests = ledger.system.module().is_some();
-        (ledger.is_inspected || ledger.violation.as_ref().is_some_and(is_timeout))
+        (is_inspected || ledger.violation.as_ref().is_some_and(is_timeout))
             .then_some(if has_guests { InspectedThreads::Shown } else { InspectedThreads::Tasks })
     }
 

@@ -25,8 +25,12 @@ impl CodeLines {
         self.expected.insert((node, act), line);
     }
 
-    /// Call this for all events, in order.
-    pub(super) fn line_of(&mut self, event: &RecordedEvent) -> Option<Arc<str>> {
+    /// Call this for all events, in order. `own` is the line that the simulator has seen.
+    pub(super) fn line_of(
+        &mut self,
+        event: &RecordedEvent,
+        own: Option<&Arc<str>>,
+    ) -> Option<Arc<str>> {
         let mut take = |act| self.expected.remove(&(event.node, act));
         match &event.what {
             Occurrence::Sent(message) if message.direction == Direction::Reply => {
@@ -35,7 +39,8 @@ impl CodeLines {
                 take(CodeAct::Reply)
             }
             Occurrence::Sent(message) => {
-                let line = take(CodeAct::Call)?;
+                let line = take(CodeAct::Call)
+                    .or(own.filter(|_| message.direction == Direction::Request).cloned())?;
                 self.of_calls.insert((event.node, message.call), line.clone());
                 Some(line)
             }

@@ -11,6 +11,7 @@ pub(super) use text::describe_fault;
 
 use super::reports::{ClientReport, OperatorReport, ServiceReport};
 use bytes::Bytes;
+use labrpc::inspection::StateMark;
 use labrpc::sim::{AnyReport, DiskAct, DropReason, Observed, Packet, SendOutcome, SimCommand};
 use labrpc::sim::{FileLoss, Inspection};
 use labrpc::{Direction, DiskError, Event, Index, Kind, NodeId, SourceLine, Time};
@@ -24,6 +25,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::mem::ManuallyDrop;
 use std::sync::Arc;
+use timeline::replicas::StateDifference;
 
 /// A recording grows by this many events at a time, so that it never moves them.
 const CHUNK: usize = 500;
@@ -47,6 +49,9 @@ pub enum Record {
     /// Everything up to the event with this number, or to the end of a shorter run. The run stops
     /// there, and its nodes are [inspected](Recording::inspection).
     Inspected(u64),
+    /// The same, but the run stops at the [mark of a replica](labrpc::Env::mark_state) with this
+    /// position among all marks.
+    AtMark(usize),
 }
 
 /// All events of a run: see [`RunReport::timeline`](super::RunReport::timeline).
@@ -75,6 +80,9 @@ pub struct Recording {
     pub samples: Vec<(u64, NodeId, StateSample)>,
     /// The nodes after the last event. See [`Record::Inspected`]; a timeout has this too.
     pub inspection: Option<Arc<Inspection>>,
+    /// Each with the number of the event before it.
+    pub(super) marks: Vec<(u64, StateMark)>,
+    pub(super) difference: Option<StateDifference>,
 }
 
 /// The state of a server after an event, from another source than the recorded events.
@@ -186,6 +194,8 @@ impl Recording {
             waiver_scopes: Vec::new(),
             samples,
             inspection: None,
+            marks: Vec::new(),
+            difference: None,
         }
     }
 

@@ -55,7 +55,7 @@ impl Recording {
             // The lines of a module are unknown, and those of its host would mislead.
             let source = recorded.source.filter(|_| self.system.module().is_none());
             let source = source.map(|at| format!("{}:{}", at.file(), at.line()).into());
-            event.source = lines.line_of(recorded).or(event.source).or(source);
+            event.source = lines.line_of(recorded, source.as_ref()).or(event.source).or(source);
             builder.faults.end_stalls(plan, recorded.at, &mut event.changes);
             while let Some((_, insight)) = insights.next_if(|(of, _)| *of <= number) {
                 add_insight(plan, &mut event, &mut lines, insight);
@@ -70,6 +70,7 @@ impl Recording {
         }
         builder.timeline.derive_outcomes();
         builder.timeline.add_threads(self.inspection.iter().flat_map(|it| &it.threads));
+        builder.timeline.difference = self.difference.clone();
         builder.timeline
     }
 

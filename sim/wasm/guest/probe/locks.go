@@ -15,8 +15,6 @@ type holding struct {
 	holder *goroutine
 	id     uint64
 	site   Site
-	// How often Age was called since the lock was taken.
-	age int
 }
 
 var holdings []holding
@@ -86,18 +84,6 @@ func Wait(condition *sync.Cond, site Site) {
 	beforeUnlock(condition.L)
 	condition.Wait()
 	hold(condition.L, site, true)
-}
-
-// Age returns the sites of the locks that have been held during exactly this many of its calls.
-func Age(calls int) (old []Site) {
-	Alone(func() {
-		for i := range holdings {
-			if holdings[i].age++; holdings[i].age == calls {
-				old = append(old, holdings[i].site)
-			}
-		}
-	})
-	return slices.DeleteFunc(old, func(site Site) bool { return !slices.Contains(Holders(), site) })
 }
 
 // Holders returns the sites at which the locks were taken that are held now.

@@ -31,4 +31,6 @@ func reportField(uint32, unsafe.Pointer, uint32) {}
 
 func reportState(uint32, unsafe.Pointer, uint32) {}
 
+func markState(uint64, uint32) uint32 { return 0 }
+
 func reportHolder(uint32, uint64, uint32) {}

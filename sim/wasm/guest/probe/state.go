@@ -9,6 +9,7 @@ import (
 	"path"
 	"reflect"
 	"sort"
+	"strconv"
 	"strings"
 	"time"
 	"unsafe"
@@ -17,16 +18,26 @@ import (
 // Of a larger collection, only the last elements are shown.
 const inspectedElements = 50
 
+// Whether the run has stopped at a mark, at which the state has been shown already.
+var isAtMark bool
+
 // Inspect tells the laboratory what a debugger would find. It takes no lock.
 func Inspect() {
 	for _, held := range holdings {
 		reportHolder(held.site.Number(), held.id, uint32(addressOf(held.lock)))
 	}
+	if !isAtMark {
+		showFields()
+	}
+}
+
+// showFields prints values as Rust does, so that the laboratory can compare their parts.
+func showFields() {
 	for _, root := range roots {
 		of := root.Elem().Type()
 		module, _, _ := strings.Cut(of.PkgPath(), "/")
 		for i := 0; i < of.NumField(); i++ {
-			if !isShown(of.Field(i).Type) {
+			if !isShown(of.Field(i).Type) || isAtMark && !isReplicated(of, of.Field(i).Type) {
 				continue
 			}
 			printer := statePrinter{module: module, seen: map[unsafe.Pointer]bool{}}
@@ -80,10 +91,12 @@ func (p statePrinter) text(value reflect.Value) string {
 		return "nil"
 	case value.Type() == reflect.TypeOf(time.Duration(0)):
 		return time.Duration(value.Int()).String()
-	case value.Type() == reflect.TypeOf(time.Time{}):
+	case value.Type() == reflect.TypeOf(time.Time{}) && !isAtMark:
 		return timeText(value.Interface().(time.Time))
 	case value.CanFloat():
 		return fmt.Sprint(value.Float())
+	case kind == reflect.String && isAtMark:
+		return strconv.Quote(value.String())
 	case isPlain(value.Type()), kind == reflect.Slice && value.Type().Elem().Kind() == reflect.Uint8:
 		return string(appendValue(nil, value))
 	case kind == reflect.Interface:
@@ -120,10 +133,14 @@ func (p statePrinter) structText(value reflect.Value) string {
 	var parts []string
 	for i := 0; i < of.NumField(); i++ {
 		if isShown(of.Field(i).Type) {
-			parts = append(parts, of.Field(i).Name+":"+p.text(fieldOf(value, i)))
+			parts = append(parts, of.Field(i).Name+": "+p.text(fieldOf(value, i)))
 		}
 	}
-	return "{" + strings.Join(parts, " ") + "}"
+	name := of.Name()
+	if name == "" {
+		name = "struct"
+	}
+	return name + " { " + strings.Join(parts, ", ") + " }"
 }
 
 func (p statePrinter) mapText(value reflect.Value) string {
@@ -140,19 +157,21 @@ func (p statePrinter) mapText(value reflect.Value) string {
 		one, other := pairs[i].key, pairs[j].key
 		return len(one) < len(other) || len(one) == len(other) && one < other
 	})
-	return listText("map[", len(pairs), func(i int) string { return pairs[i].key + ":" + p.text(pairs[i].value) }, "]")
+	return listText("{", len(pairs), func(i int) string { return pairs[i].key + ": " + p.text(pairs[i].value) }, "}")
 }
 
 func listText(start string, length int, element func(int) string, end string) string {
 	var parts []string
 	first := max(length-inspectedElements, 0)
-	if first > 0 {
+	if isAtMark {
+		first = 0
+	} else if first > 0 {
 		parts = append(parts, fmt.Sprintf("(%d more)", first))
 	}
 	for i := first; i < length; i++ {
 		parts = append(parts, element(i))
 	}
-	return start + strings.Join(parts, " ") + end
+	return start + strings.Join(parts, ", ") + end
 }
 
 func timeText(moment time.Time) string {

@@ -21,7 +21,8 @@ macro_rules! carried {
 /// The files of the Go package `shardlab/guest/probe`, by name.
 pub const PROBE_PACKAGE: &[(&str, &str)] = carried! {
     "guest/probe": "accesses.go" "delays.go" "fields.go"
-    "locks.go" "nesting.go" "off.go" "on.go" "probe.go" "race.go" "sites.go" "state.go"
+    "locks.go" "nesting.go" "off.go" "on.go" "probe.go" "race.go" "replica.go" "sites.go"
+    "state.go"
 };
 const INSTRUMENTER: &[(&str, &str)] = carried! {
     "instrument": "assertions.go" "failpoints.go" "hooks.go" "main.go" "rewriter.go" "variables.go"

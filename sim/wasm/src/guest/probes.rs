@@ -3,7 +3,7 @@
 use super::GuestHost;
 use super::goroutines::HeldLock;
 use super::imports::{OWN, parts};
-use labrpc::inspection::Field;
+use labrpc::inspection::{Field, StateMark};
 use labrpc::lock;
 use sim_model::checks::CheckInfo;
 use sim_model::system::ServiceObserver;
@@ -153,6 +153,12 @@ pub(super) fn define(linker: &mut Linker<GuestHost>) -> Result<()> {
             let place = probes.site(site).map(|it| it.line.to_string());
             labrpc::sim::show_field(Field { node, name: name.into(), value: value.into(), place });
         });
+    })?;
+    linker.func_wrap(OWN, "mark", |guest: Guest<'_>, index: u64, is_restored: u32| {
+        let (env, is_restored) = (&guest.data().env, is_restored == 1);
+        u32::from(
+            env.mark_state(|| Some(StateMark { node: env.id(), index, is_restored, digest: None })),
+        )
     })?;
     linker.func_wrap(
         OWN,

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"reflect"
 	"runtime"
 	"strings"
 
@@ -87,6 +88,10 @@ func watchCall(method string, args, reply any, err error) {
 }
 
 func shown(value any) string {
+	// Solutions also pass pointers to pointers, which would appear as addresses.
+	for it := reflect.ValueOf(value); it.Kind() == reflect.Pointer && it.Elem().Kind() == reflect.Pointer; it = it.Elem() {
+		value = it.Elem().Interface()
+	}
 	text := []rune(strings.TrimPrefix(fmt.Sprintf("%+v", value), "&"))
 	if len(text) > shownCharacters {
 		return string(text[:shownCharacters]) + "..."

@@ -7,7 +7,6 @@ package node
 import (
 	"log"
 	"math/rand"
-	"slices"
 
 	"6.5840/labrpc"
 	"6.5840/shardlab/link"
@@ -36,10 +35,7 @@ func Serve(handle func(guest.Frame)) {
 
 func dispatch(request guest.Frame) {
 	AwaitOpen()
-	handler := &openHandler{request: request.Data}
-	probe.Alone(func() { handlers = append(handlers, handler) })
 	labrpc.Dispatch(receivers, request)
-	probe.Alone(func() { handlers = slices.DeleteFunc(handlers, func(it *openHandler) bool { return it == handler }) })
 }
 
 // Seed must precede all code of the student.

@@ -47,7 +47,7 @@ func Senders() string {
 	var places []string
 	for _, stack := range stacks() {
 		if lines := strings.Split(stack, "\n"); len(lines) > 2 && strings.Contains(lines[0], "[runnable") {
-			if place, _, _ := strings.Cut(strings.TrimSpace(lines[2]), " +"); isSending[place] {
+			if place := innermostPlace(lines); isSending[place] {
 				places, isSending[place] = append(places, ", at "+place), false
 			}
 		}
@@ -56,69 +56,19 @@ func Senders() string {
 	return strings.Join(places, "")
 }
 
-// waits has a line for each place in the student's code at which goroutines wait. The further
-// lines come before those of bystanders.
-func waits(further ...string) string {
-	var lines []string
-	isKnown := map[string]bool{}
-	for _, stack := range stacks() {
-		if line := wait(strings.Split(stack, "\n")); line != "" && !isKnown[line] {
-			lines, isKnown[line] = append(lines, line), true
-		}
-	}
-	// A report quotes the first lines. A sleeper, a select and the sender to applyCh are seldom to blame.
-	place, _, _ := strings.Cut(sender.String(), "\t")
-	isBystander := func(line string) bool {
-		return strings.HasPrefix(line, "  sleep") || strings.HasPrefix(line, "  select") || strings.Contains(line, "("+place+")")
-	}
-	sort.Strings(lines)
-	lines = append(lines, further...)
-	sort.SliceStable(lines, func(i, j int) bool { return !isBystander(lines[i]) && isBystander(lines[j]) })
-	return strings.Join(lines, "\n")
-}
-
-// holders has a line for each lock that is held.
-func holders() (lines []string) {
-	for _, site := range probe.Holders() {
-		lines = append(lines, "  a lock is held since "+taking(site))
-	}
-	return lines
-}
-
-func taking(lock probe.Site) string {
-	place, rest, _ := strings.Cut(lock.String(), "\t")
-	function, _, _ := strings.Cut(rest, "\t")
-	return function[strings.LastIndex(function, ".")+1:] + " took it (" + place + ")"
-}
-
+// waitsToSendAt tells whether a goroutine is blocked in the send statement at this site.
 func waitsToSendAt(site probe.Site) bool {
 	place, _, _ := strings.Cut(site.String(), "\t")
-	return slices.ContainsFunc(strings.Split(waits(), "\n"), func(line string) bool {
-		first, _, _ := strings.Cut(line, ", called by ")
-		return strings.HasPrefix(first, "  chan send in ") && strings.HasSuffix(first, "("+place+")")
+	return slices.ContainsFunc(stacks(), func(stack string) bool {
+		lines := strings.Split(stack, "\n")
+		return len(lines) > 2 && strings.Contains(lines[0], "[chan send") && innermostPlace(lines) == place
 	})
 }
 
 // A stack has a heading with the state, and then lines for a function and its place in turn.
-func wait(stack []string) string {
-	_, state, _ := strings.Cut(strings.TrimSuffix(stack[0], "]:"), "[")
-	state, _, _ = strings.Cut(state, ",")
-	var calls []string
-	for i := 1; i+1 < len(stack) && strings.HasSuffix(stack[i], ")") && len(calls) < 3; i += 2 {
-		place, _, _ := strings.Cut(strings.TrimSpace(stack[i+1]), " +")
-		switch {
-		case strings.HasPrefix(place, "6.5840/labrpc/") && calls == nil:
-			state = "Call"
-		case isOfStudent(place):
-			function := stack[i][:strings.LastIndex(stack[i], "(")]
-			function = function[strings.LastIndexAny(function, "/)")+1:]
-			calls = append(calls, strings.TrimPrefix(function, ".")+" ("+place+")")
-		}
-	}
-	if calls == nil {
-		return ""
-	}
-	return "  " + state + " in " + strings.Join(calls, ", called by ")
+func innermostPlace(lines []string) string {
+	place, _, _ := strings.Cut(strings.TrimSpace(lines[2]), " +")
+	return place
 }
 
 func isOfStudent(place string) bool {

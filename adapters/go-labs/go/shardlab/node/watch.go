@@ -7,7 +7,6 @@ package node
 import (
 	"fmt"
 	"runtime"
-	"slices"
 	"strings"
 	"time"
 
@@ -19,8 +18,6 @@ import (
 const (
 	tick     = 250 * time.Millisecond
 	maxTicks = 12
-	// A handler may wait while its server is cut off, so this is only worth a note.
-	handlerTicks = 80
 )
 
 // Raft is what the Rafts of all years have.
@@ -41,15 +38,8 @@ type state struct {
 	leads bool
 }
 
-type openHandler struct {
-	request []byte
-	ticks   int
-}
-
 var (
-	known state
-	// The oldest first.
-	handlers          []*openHandler
+	known             state
 	service, observer caller
 	// The last send to applyCh, and the ticks since then.
 	sender      probe.Site
@@ -99,8 +89,7 @@ func FindDeadlock(mayWait bool) {
 	report := func(what, more string) {
 		text := fmt.Sprintf("%s for %v", what, maxTicks*tick)
 		if mayWait {
-			places := strings.ReplaceAll(waits(holders()...), "\n ", ";")
-			link.Note("the server %s. Its goroutines wait here: %s", text, strings.TrimSpace(places))
+			link.Note("the server %s", text)
 		} else {
 			link.Send(link.Deadlock, []byte(text+more))
 		}
@@ -121,33 +110,5 @@ func FindDeadlock(mayWait bool) {
 			place, _, _ := strings.Cut(sender.String(), "\t")
 			report("has not taken a message from `applyCh`", ", although Raft sends one ("+place+")")
 		}
-		noteOldHandler()
-		for _, lock := range probe.Age(maxTicks + 3) {
-			// A goroutine may keep a lock of its own, such as that of a Cond.
-			if strings.Contains(waits(), "Lock in ") {
-				link.Note("a lock has been held for over %v, since %s", maxTicks*tick, taking(lock))
-			}
-		}
-	}
-}
-
-func noteOldHandler() {
-	var oldest *openHandler
-	probe.Alone(func() {
-		if len(handlers) > 0 {
-			oldest = handlers[0]
-		}
-	})
-	if oldest == nil {
-		return
-	}
-	if oldest.ticks++; oldest.ticks == handlerTicks {
-		name, _, _ := strings.Cut(string(oldest.request), "\n")
-		_, method, _ := strings.Cut(name, ".")
-		lines := slices.DeleteFunc(strings.Split(waits(), "\n"), func(it string) bool { return !strings.Contains(it, " "+method+" (") })
-		if strings.Contains(strings.Join(lines, ""), "Lock in ") {
-			lines = append(lines, holders()...)
-		}
-		link.Note("a handler of %s has not returned for %v:%s", name, handlerTicks*tick, strings.ReplaceAll(strings.Join(lines, ";"), "  ", " "))
 	}
 }
