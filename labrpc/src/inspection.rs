@@ -4,6 +4,9 @@ use crate::env::Env;
 use crate::id::NodeId;
 use std::time::Duration;
 
+/// The [activity](Thread::activity) of a task whose panic has ended the run.
+pub const PANICS: &str = "panics";
+
 /// A task or a goroutine, and what it waits for.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Thread {
@@ -77,10 +80,23 @@ pub struct StateMark {
     pub node: NodeId,
     /// The last entry of the log that its state includes.
     pub index: u64,
-    /// Whether the state has just come from a snapshot.
-    pub is_restored: bool,
+    /// How it has got there.
+    pub origin: StateOrigin,
     /// Equal for equal states. `None` if the replica cannot compute one cheaply.
     pub digest: Option<u64>,
+}
+
+/// How a replica has reached a state. The later variants are more likely to go wrong.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum StateOrigin {
+    /// It has applied the entry.
+    Log,
+    /// It has taken a snapshot, and this is the state that would be restored from it.
+    NewSnapshot,
+    /// It has restored a snapshot.
+    Snapshot,
+    /// It has got a later entry, but neither this one nor a snapshot.
+    Gap,
 }
 
 impl Env {

@@ -83,9 +83,18 @@ pub struct Replica<M: StateMachine> {
 }
 
 impl<M: StateMachine> Replica<M> {
-    /// The replicated state by its parts, for people.
-    pub(super) fn parts(&self) -> [(&'static str, &dyn std::fmt::Debug); 2] {
-        [("machine", &self.machine), ("sessions", &self.sessions)]
+    /// Shows the replicated state to the inspection of a simulated run.
+    #[inline]
+    pub(super) fn show(&self, env: &labrpc::Env) {
+        env.show_state("machine", &self.machine);
+        env.show_state("sessions", &self.sessions);
+    }
+
+    /// The state that a server would restore from the batch that this one has just taken.
+    pub(super) fn reopened(&self, batch: &Batch) -> Option<Replica<M>> {
+        let checkpoint =
+            Checkpoint { label: batch.label, head: batch.head.clone()?, view: self.view.clone() };
+        Replica::open(self.config, self.settings.clone(), &checkpoint).ok()
     }
 
     /// The state before the first log entry.

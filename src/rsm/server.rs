@@ -51,7 +51,7 @@ use crate::raft::{
     self, Delivery, Entry, EntryId, Index, Node, Payload, ProposeError, ReplyFuture, Term,
 };
 use bytes::Bytes;
-use labrpc::inspection::StateMark;
+use labrpc::inspection::{StateMark, StateOrigin};
 use labrpc::{Env, settings};
 use std::collections::{BTreeMap, VecDeque};
 use std::future::{Future, poll_fn};
@@ -237,7 +237,7 @@ impl<M: StateMachine> Driver<M> {
     /// Makes all progress that is possible now. Completes only if the server must stop, with the
     /// reason.
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<StopReason> {
-        self.show_state();
+        self.replica.show(&self.env);
         loop {
             let mut progress = self.accept_requests(context);
             progress |= self.poll_proposals(context);
@@ -502,7 +502,7 @@ impl<M: StateMachine> Driver<M> {
         for (event, source) in self.replica.take_events() {
             self.env.emit_from(&event, source);
         }
-        self.mark_state(false);
+        self.mark_state(StateOrigin::Log);
         self.observe(|replica| Observation::Applied {
             index: id.index,
             term: id.term,
@@ -522,17 +522,12 @@ impl<M: StateMachine> Driver<M> {
         Ok(())
     }
 
-    fn show_state(&self) {
-        self.replica.parts().into_iter().for_each(|(name, it)| self.env.show_state(name, it));
-    }
-
     /// Lets the report of a failed simulation compare this state with those of other replicas.
-    fn mark_state(&self, is_restored: bool) {
+    fn mark_state(&self, origin: StateOrigin) {
         let (node, index) = (self.env.id(), self.replica.applied().0);
-        let mark =
-            || Some(StateMark { node, index, is_restored, digest: Some(self.replica.digest()) });
+        let mark = || Some(StateMark { node, index, origin, digest: Some(self.replica.digest()) });
         if self.env.mark_state(mark) {
-            self.show_state();
+            self.replica.show(&self.env);
         }
     }
 

@@ -90,6 +90,8 @@ fn a_server_is_whole_in_the_middle_of_a_checkpoint_and_just_before_its_crash() {
 fn what_does_not_exist_is_refused() {
     refused(&["debug", "basic-agree", "--at", "e999999"], &["no event e999999", "ends at e"]);
     refused(&["debug", "basic-agree", "--at", "e0"], &["no event e0"]);
+    refused(&["view", "basic-agree", "--at", "e999999"], &["no event e999999", "ends at e"]);
+    refused(&["view", "basic-agree", "--at", "e1", "--format", "json"], &["only a page"]);
     refused(&["debug", "basic-agree", "--node", "S99"], &["S99"]);
     refused(&["debug", "kv-basic", "--node", "C1", "--only", "files"], &["C1 shows no files"]);
 }
@@ -118,6 +120,85 @@ fn a_mistake_of_a_state_machine_is_not_blamed_on_raft_or_on_the_server() {
 }
 
 #[test]
+#[cfg(feature = "zoo")]
+fn a_report_names_the_fields_in_which_replicas_differ() {
+    let home = tempfile::tempdir().unwrap();
+    for (run, parts) in [
+        (
+            "kv-many-small-snapshots --bug dedup-not-in-snapshot",
+            ["its new snapshot", " sessions.table["],
+        ),
+        ("kv-expiry-after-a-restart --bug ttl-not-in-snapshot", ["its new snapshot", "deadline"]),
+        (
+            "5a-shutdown --bug snapshot-omits-ownership",
+            ["restored from a snapshot", "GroupMachine.shards["],
+        ),
+    ] {
+        let report = expect(home.path(), &format!("run {run} --no-save"), 1, &["The state at #"]);
+        let (_, difference) = report.split_once("The state at #").unwrap();
+        let difference = Vec::from_iter(difference.split_whitespace()).join(" ");
+        assert!(parts.iter().all(|it| difference.contains(it)), "{report}");
+    }
+    for run in [
+        "kv-read-at-a-deposed-leader --bug local-read",
+        "5c-partition-recovery --bug freeze-not-fenced",
+    ] {
+        let report = expect(home.path(), &format!("run {run} --no-save"), 1, &[]);
+        assert!(!report.contains("The state at #"), "{report}");
+    }
+    expect(home.path(), "debug 4b-basic --node S1 --only state", 0, &["MapMachine { map:"]);
+}
+
+#[test]
+fn a_go_server_is_compared_with_its_state_before_a_restart() {
+    if !testkit::tool::has_go() {
+        return;
+    }
+    let report = |run: &str, parts: &[&str]| {
+        expect(
+            ROOT.as_ref(),
+            &format!("run {run} --no-save --go adapters/go-labs/go-2024"),
+            1,
+            parts,
+        )
+    };
+    let lost = ["(restored from a snapshot)", ".Writes[", " is missing "];
+    let text = report("4c-restart-before-retry --bug writes-not-in-snapshot", &lost);
+    assert!(!text.contains(".Values["), "{text}");
+    let text =
+        report("4b-overwritten-requests --bug reply-by-index", &["Find the first wrong answer"]);
+    assert!(!text.contains("The state at #"), "{text}");
+}
+
+#[test]
+fn a_stuck_rust_service_shows_its_handlers_and_its_clerk() {
+    let home = tempfile::tempdir().unwrap();
+    let run = "run 4b-one-partition --bug clerk-stays-with-silent-server --no-save";
+    expect(home.path(), run, 1, &["Blocked at the end:", ": ReplicatedClerk::execute"]);
+    let run = "run 4a-leader-partition --bug submit-ignores-new-term --no-save";
+    expect(home.path(), run, 1, &["Blocked at the end:", ": ReplicatedStateMachine::submit"]);
+}
+
+#[test]
+fn the_steps_of_a_ring_and_the_calls_of_clerks_have_their_lines() {
+    let home = tempfile::tempdir().unwrap();
+    for (run, start, file) in [
+        ("ring-basic", "has ", "src/ring/coordinator.rs:"),
+        ("kv-basic", "", "src/rsm/clerk.rs:"),
+        ("4b-basic", "Execute reply", "course/solution/src/kvraft.rs:"),
+    ] {
+        let trace = expect(home.path(), &format!("replay {run} --trace=json"), 0, &[]);
+        let mut events = trace.lines().skip(1).map(|it| serde_json::from_str(it).unwrap());
+        let is_located = |event: serde_json::Value| {
+            let [text, source, kind] =
+                ["text", "source", "kind"].map(|it| event[it].as_str().unwrap_or_default());
+            kind != "send" && text.starts_with(start) && source.starts_with(file)
+        };
+        assert!(events.any(is_located), "{run}");
+    }
+}
+
+#[test]
 fn a_go_struct_shows_its_arrays_and_maps_with_the_lines_that_wrote_them() {
     let fields = "type Raft struct { tally [3]int; shards [2]struct{ keys map[string][]int }";
     let answer = "\treturn rf.currentTerm, rf.role == leader";
@@ -130,7 +211,9 @@ fn a_go_struct_shows_its_arrays_and_maps_with_the_lines_that_wrote_them() {
     let events = ["sets Raft.tally to [0 7 0]", "sets Raft.shards[1].keys to 1 keys"];
     expect(home, &format!("replay {run} --trace=all"), 0, &events);
     let line = line_with(&home.join("go").join(file), "keys = ");
-    let shards = format!("Raft.shards [{{keys:nil}} {{keys:map[\"k\":[8]]}}] [go/{file}:{line}]");
+    let shards = format!(
+        "Raft.shards [struct {{ keys: nil }}, struct {{ keys: {{\"k\": [8]}} }}] [go/{file}:{line}]"
+    );
     expect(home, &format!("debug {run} --node S2"), 0, &[&shards, "in Raft.applier (go/raft1/"]);
 }
 
@@ -152,9 +235,16 @@ fn a_deadlocked_coordinator_shows_its_locks_and_its_state() {
         format!("Coordinator.{name} (my store/{file}:{line}) waits for a lock that was taken at")
     });
     let run = "1-word-count --go 'my store'";
-    expect(home, &format!("replay {run}"), 1, &[&blocked[0], &blocked[1], "This is a deadlock"]);
+    let coordinator = "The coordinator at the end: Coordinator.";
+    let parts = [&*blocked[0], &blocked[1], "idle for ", "This is a deadlock", coordinator];
+    expect(home, &format!("replay {run}"), 1, &parts);
     expect(home, &format!("replay {run} --trace=all"), 1, &["sets Coordinator.maps.finished to 2"]);
-    expect(home, &format!("debug {run} --only state"), 0, &["Coordinator.maps {tasks:[{task:"]);
+    expect(
+        home,
+        &format!("debug {run} --only state"),
+        0,
+        &["Coordinator.maps phase { tasks: [progress { task:"],
+    );
 }
 
 #[test]

@@ -7,7 +7,7 @@ use crate::raft::{Applies, RaftNode};
 use crate::{Env, decode, encode};
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use labrpc::inspection::StateMark;
+use labrpc::inspection::{StateMark, StateOrigin};
 use labrpc::lock;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -177,14 +177,14 @@ fn show(node: &labrpc::Env, machine: &impl TypedStateMachine) {
 
 impl<M: TypedStateMachine> EncodedMachine<M> {
     /// Call this after the machine has executed an operation or restored a snapshot.
-    fn mark(&self, input: &[u8], is_restored: bool) {
+    fn mark(&self, input: &[u8], origin: StateOrigin) {
         let mark = || {
             let index = self.raft.index_of_last_taken(input)?.0;
             let text = format!("{:?}", lock(&self.machine).state()?);
             Some(StateMark {
                 node: self.node.id(),
                 index,
-                is_restored,
+                origin,
                 digest: Some(xxh3_64(text.as_bytes())),
             })
         };
@@ -197,7 +197,7 @@ impl<M: TypedStateMachine> EncodedMachine<M> {
 impl<M: TypedStateMachine> StateMachine for EncodedMachine<M> {
     fn do_op(&mut self, op: &[u8]) -> Bytes {
         let result = encode(&lock(&self.machine).do_op(decode(op)));
-        self.mark(op, false);
+        self.mark(op, StateOrigin::Log);
         result
     }
 
@@ -207,6 +207,6 @@ impl<M: TypedStateMachine> StateMachine for EncodedMachine<M> {
 
     fn restore(&mut self, snapshot: &[u8]) {
         lock(&self.machine).restore(decode(snapshot));
-        self.mark(snapshot, true);
+        self.mark(snapshot, StateOrigin::Snapshot);
     }
 }

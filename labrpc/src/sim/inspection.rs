@@ -211,10 +211,14 @@ pub(super) async fn endless_disk_wait<T>() -> T {
     std::future::poll_fn(|_| waits_for(Blockage::Outside, || "the disk".into())).await
 }
 
-/// Call this after the end of the run. `None` unless the observer has asked for an inspection.
+/// Call this after the end of the run. Unless the observer has asked for an inspection, there is
+/// at most the stack of a panic.
 pub(super) fn inspect(shared: &SharedWorld) -> Option<Inspection> {
-    INSPECTED.get()?;
     let inspector = &shared.probe.inspector;
+    if !is_inspected() {
+        return Some(std::mem::take(&mut *inspector.found.lock()))
+            .filter(|it| !it.threads.is_empty());
+    }
     let tasks = std::mem::take(&mut *inspector.tasks.lock());
     for task in tasks.values().filter(|it| is_up(&shared.lock_without_time(), it.boot_id)) {
         let now = shared.lock_without_time().now;

@@ -4,9 +4,13 @@
 //! polled inside a guard. The guard ends the run and reports the node, the panic message and its
 //! source location.
 
+use super::inspection::show_threads;
 use super::limits::Ending;
+use super::probe::{Activity, is_traced};
+use super::task_stacks::{self, Wait};
 use super::world::SharedWorld;
 use crate::id::NodeId;
+use crate::inspection::{Blockage, PANICS, Thread};
 use std::any::Any;
 use std::cell::RefCell;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -17,6 +21,8 @@ use std::task::Poll;
 thread_local! {
     /// On a thread that runs a simulation: the location of the last panic.
     static PLACE: RefCell<Option<String>> = const { RefCell::new(None) };
+    /// Its calls, if the run traces its activity.
+    static CALLS: RefCell<Option<Wait>> = const { RefCell::new(None) };
     static WATCHED: RefCell<bool> = const { RefCell::new(false) };
 }
 
@@ -39,6 +45,7 @@ pub(crate) fn watch_this_thread() -> Watch {
             if WATCHED.try_with(|watched| *watched.borrow()).unwrap_or(false) {
                 let place = info.location().map(ToString::to_string);
                 PLACE.with(|slot| *slot.borrow_mut() = place);
+                CALLS.set(is_traced().then(|| Wait::here(Blockage::Running, String::new())));
             } else {
                 previous(info);
             }
@@ -72,6 +79,9 @@ pub(crate) fn end_run_on_panic(
     catch_unwind(AssertUnwindSafe(poll)).unwrap_or_else(|payload| {
         let Some(node) = node else { resume_unwind(payload) };
         let (message, place) = describe(&*payload);
+        let stack =
+            task_stacks::thread(Activity::task(node, None), None, Vec::from_iter(CALLS.take()));
+        show_threads(Vec::from_iter(stack.map(|it| Thread { activity: PANICS.into(), ..it })));
         shared.probe.output.end_poll(shared);
         shared.lock().end(Ending::Panic { node, message, place });
         Poll::Ready(())

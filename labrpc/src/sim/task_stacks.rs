@@ -12,8 +12,19 @@ use std::time::Duration;
 
 /// The packages that are no part of a program under test. So are all whose names begin with one of
 /// these and an underscore.
-const FOREIGN: [&str; 8] =
-    ["alloc", "core", "futures", "labrpc", "shardlab_labs", "sim", "std", "tester"];
+const FOREIGN: [&str; 11] = [
+    "__rustc",
+    "alloc",
+    "async_task",
+    "core",
+    "futures",
+    "labrpc",
+    "madsim",
+    "shardlab_labs",
+    "sim",
+    "std",
+    "tester",
+];
 
 /// A future that is not ready.
 pub(super) struct Wait {

@@ -22,9 +22,22 @@ const OF_LOGS: [&str; 8] = [
     "slot-order",
 ];
 
-/// Words by which Go's runtime says that a statement could not be executed.
-const GO_FAULTS: [&str; 6] =
-    ["runtime error", "nil map", "closed channel", "nil channel", "interface conversion", "sync: "];
+/// Words by which Rust and Go say that a statement could not be executed. Any other panic comes
+/// from an assertion, which has only noticed a mistake.
+const FAULTS: [&str; 12] = [
+    "attempt to ",
+    "::unwrap()`",
+    "index out of",
+    "out of range",
+    "already borrowed",
+    "mutably borrowed",
+    "runtime error",
+    "nil map",
+    "closed channel",
+    "nil channel",
+    "interface conversion",
+    "sync: ",
+];
 
 /// A line of source, and the event that it belongs to.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -51,10 +64,8 @@ impl Excerpt {
             return None;
         }
         if let Some(place) = first_place(&violation.detail) {
-            // Go code that calls `panic` or exits has only noticed a mistake.
             let is_deliberate = violation.check == "panic"
-                && place.0.ends_with(".go")
-                && !GO_FAULTS.iter().any(|it| violation.detail.contains(it));
+                && !FAULTS.iter().any(|it| violation.detail.contains(it));
             return (!is_deliberate)
                 .then(|| Excerpt::at(place, "the first place in the message above".into()));
         }
@@ -64,6 +75,10 @@ impl Excerpt {
         };
         if let Some(evidence) = Evidence::of(timeline) {
             return evidence.line.and_then(|(at, role)| of_event((at, &format!("{role} in"))));
+        }
+        // The step in which a check has noticed a wrong state has seldom caused it.
+        if timeline.difference.is_some() {
+            return None;
         }
         let first_line = violation.detail.lines().next().unwrap_or_default();
         let noted = |at: usize| match events[at].simulator_note() {

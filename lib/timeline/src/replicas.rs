@@ -3,7 +3,7 @@
 //! Values arrive as text in the syntax of Rust's `Debug`, which the probes for Go print too.
 
 use crate::Timeline;
-use labrpc::inspection::{Field, StateMark};
+use labrpc::inspection::{Field, StateMark, StateOrigin};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A report names at most this many fields, each with this many letters of a value.
@@ -68,11 +68,17 @@ impl StateDifference {
         let marks = [later, first].map(|it| (it.event, it.mark));
         (!fields.is_empty()).then_some(StateDifference { marks, fields })
     }
+}
 
-    /// Whether one of the states has just come from a snapshot.
-    pub fn is_after_snapshot(&self) -> bool {
-        self.marks.iter().any(|it| it.1.is_restored)
-    }
+/// What the difference proves. Without a digest, its fields may be no part of the state machine.
+pub fn lesson(timeline: &Timeline) -> Option<&'static str> {
+    let (_, mark) = timeline.difference.as_ref()?.marks[0];
+    let is_proven = mark.origin == StateOrigin::NewSnapshot
+        || mark.origin == StateOrigin::Snapshot && mark.digest.is_some();
+    is_proven.then_some(
+        "A snapshot must bring back the whole state, as it was at the snapshot's index. Find out \
+         whether the fields above are wrong when it is taken, or are lost when it is restored.",
+    )
 }
 
 fn shortened(value: &str) -> String {
@@ -85,7 +91,12 @@ pub(crate) fn difference(timeline: &Timeline) -> Option<(String, Vec<String>)> {
     let StateDifference { marks, fields } = timeline.difference.as_ref()?;
     let name = |mark: StateMark| &*timeline.lanes[mark.node.slot()].name;
     let [later, first] = marks.map(|(event, mark)| {
-        let how = if mark.is_restored { "restored from a snapshot" } else { "from the log" };
+        let how = match mark.origin {
+            StateOrigin::Log => "from the log",
+            StateOrigin::NewSnapshot => "as its new snapshot has it",
+            StateOrigin::Snapshot => "restored from a snapshot",
+            StateOrigin::Gap => "which has not got this entry from Raft",
+        };
         format!("{} after e{event} ({how})", name(mark))
     });
     let title = format!("The state at #{} differs between {later} and {first}", marks[0].1.index);
@@ -198,7 +209,8 @@ mod tests {
         let [later, first] = [1, 2].map(|number| {
             let node = NodeId(number);
             let value = values[number as usize - 1].into();
-            let mark = StateMark { node, index: 9, is_restored: number == 1, digest: None };
+            let origin = if number == 1 { StateOrigin::Snapshot } else { StateOrigin::Log };
+            let mark = StateMark { node, index: 9, origin, digest: None };
             let fields = vec![Field { node, name: "kv".into(), value, place: None }];
             ReplicaState { event: number.into(), mark, fields }
         });

@@ -21,17 +21,20 @@ impl Timeline {
 
     /// What the inspection of a failed run has found, as titles with their sentences.
     pub fn inspection(&self) -> Vec<(String, Vec<String>)> {
-        let places = crate::threads::blocked(self);
-        let blocked = (!places.is_empty()).then(|| ("Blocked at the end".into(), places));
-        [crate::replicas::difference(self), self.coordinator(), blocked]
-            .into_iter()
-            .flatten()
-            .collect()
+        let others = [
+            ("The calls that led to the panic", crate::threads::panic_stack(self)),
+            ("The coordinator at the end", self.coordinator()),
+            ("Blocked at the end", crate::threads::blocked(self)),
+        ];
+        let others = others.into_iter().filter(|it| !it.1.is_empty()).map(|it| (it.0.into(), it.1));
+        crate::replicas::difference(self).into_iter().chain(others).collect()
     }
 
     /// If a job has failed: the fields of its coordinator that have changed last.
-    fn coordinator(&self) -> Option<(String, Vec<String>)> {
-        self.violation.as_ref().filter(|it| OF_JOBS.contains(&&*it.check))?;
+    fn coordinator(&self) -> Vec<String> {
+        if !self.violation.as_ref().is_some_and(|it| OF_JOBS.contains(&&*it.check)) {
+            return Vec::new();
+        }
         let written =
             self.last_fields(COORDINATOR).into_iter().filter_map(|(name, (value, at))| {
                 let line = self.events[at].source.as_ref().filter(|_| name.contains('.'))?;
@@ -40,9 +43,7 @@ impl Timeline {
                     format!("{name} is {value} since e{}  [{line}]", self.number(at)),
                 ))
             });
-        let latest = BTreeMap::from_iter(written).into_values().take(COORDINATOR_FIELDS);
-        Some(("The coordinator at the end".into(), Vec::from_iter(latest)))
-            .filter(|it| !it.1.is_empty())
+        BTreeMap::from_iter(written).into_values().take(COORDINATOR_FIELDS).collect()
     }
 
     /// By name: the value of each field after the last event, and the event that has set it.

@@ -3,7 +3,7 @@
 use crate::calls::mentions;
 use crate::places::is_foreign;
 use crate::{FailedCheck, Timeline};
-use labrpc::inspection::{Blockage, Frame, Thread};
+use labrpc::inspection::{Blockage, Frame, PANICS, Thread};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -109,11 +109,19 @@ fn node_name<'a>(timeline: &'a Timeline, thread: &Thread) -> &'a str {
 }
 
 /// The threads that the program has not started itself, such as the operations of clients. A loop
-/// of retries is stuck although it never waits for long.
+/// of retries is stuck although it never waits for long. Without such threads, these are the
+/// threads of the nodes that the violation names.
 fn awaited(timeline: &Timeline) -> Vec<Vec<&Thread>> {
     let Some(violation) = &timeline.violation else { return Vec::new() };
-    let is_called = |it: &&Thread| it.origin.is_none() && !it.stack.is_empty();
-    let mut groups = groups(timeline.threads.iter().filter(is_called), SHOWN_CALLS);
+    let is_called = |it: &&Thread| it.origin.is_none() && it.activity != PANICS;
+    let mut threads = Vec::from_iter(timeline.threads.iter().filter(is_called));
+    if threads.is_empty() {
+        let claim = violation.detail.lines().next().unwrap_or_default();
+        let is_named =
+            |it: &&Thread| it.origin.is_some() && mentions(claim, node_name(timeline, it));
+        threads.extend(timeline.threads.iter().filter(is_named));
+    }
+    let mut groups = groups(threads.into_iter(), SHOWN_CALLS);
     groups.sort_by_key(|group| {
         let is_named = group.iter().any(|it| mentions(&violation.detail, node_name(timeline, it)));
         Reverse((timeline.lanes[group[0].node.slot()].client, is_named, group.len()))
@@ -150,6 +158,12 @@ pub fn blocked(timeline: &Timeline) -> Vec<String> {
         format!("{nodes}: {innermost}{callers}{comma} {}", activity(group))
     };
     shown.into_iter().map(sentence).chain(more).collect()
+}
+
+/// The innermost calls of the task that has panicked. Go has them in its message.
+pub(crate) fn panic_stack(timeline: &Timeline) -> Vec<String> {
+    let thread = timeline.threads.iter().find(|it| it.activity == PANICS);
+    thread.iter().flat_map(|it| &it.stack).take(MOST_PLACES).map(call_text).collect()
 }
 
 /// Whether the thread waits for a lock whose holder in turn waits for it.
@@ -247,8 +261,9 @@ mod tests {
         let lines = blocked(&failed("progress", &threads));
         assert_eq!(lines[0], "S1: f (a.go:31) waits, while it holds the lock from a.go:30");
         assert_eq!(lines.len(), 3, "{lines:#?}");
-        assert_eq!(blocked(&failed("progress", &[thread(2, Blockage::Reply, [None; 2])])), [""; 0]);
-        assert_eq!(blocked(&failed("progress", &threads[..1])), [""; 0]);
+        assert!(!lines.concat().contains("(a.go:2)"), "{lines:#?}");
+        // If nothing stands out, the node that is late shows what it does.
+        assert_eq!(blocked(&failed("progress", &threads[..1])), ["S1: f (a.go:2) waits"]);
     }
 
     #[test]

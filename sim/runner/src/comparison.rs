@@ -4,7 +4,7 @@
 //! must be equal, and each state that is compared comes from a replay that ends at its mark.
 
 use crate::{Record, RunReport, run_plan};
-use labrpc::inspection::{Field, StateMark};
+use labrpc::inspection::{Field, StateMark, StateOrigin};
 use sim_model::plan::Plan;
 use sim_model::system::System;
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,7 +21,8 @@ const SELF_EVIDENT: [&str; 4] = ["data-race", "deadlock", "endless-loop", "not-w
 /// Adds the first difference that it finds to the recording of a failed run.
 pub(crate) fn compare_replicas(system: &System, plan: &Plan, report: &mut RunReport) {
     let replays = report.runs_within(COST, REPLAYS) as usize;
-    let needs_it = report.violation().is_some_and(|it| !SELF_EVIDENT.contains(&&*it.check));
+    let check = report.violation().map(|it| it.check.clone());
+    let needs_it = check.as_deref().is_some_and(|it| !SELF_EVIDENT.contains(&it));
     let Some(recording) = report.recording.as_mut().filter(|_| needs_it) else { return };
     let marks = &recording.marks;
     let state_at = |position: usize| {
@@ -34,7 +35,12 @@ pub(crate) fn compare_replicas(system: &System, plan: &Plan, report: &mut RunRep
         let fields = shown.fields.iter().filter(is_own).cloned().collect();
         Some(ReplicaState { event, mark, fields })
     };
-    let pairs = pairs(marks.iter().map(|it| (plan.group_of(it.1.node), it.1)));
+    // A server that marks its new snapshots has a check that reads each of them.
+    let is_wanted = |mark: &StateMark| {
+        mark.origin != StateOrigin::NewSnapshot || check.as_deref() == Some("snapshot-matches-log")
+    };
+    let wanted = marks.iter().enumerate().filter(|(_, it)| is_wanted(&it.1));
+    let pairs = pairs(wanted.map(|(position, it)| (position, plan.group_of(it.1.node), it.1)));
     let compared =
         |[first, later]: [usize; 2]| StateDifference::between(&state_at(first)?, &state_at(later)?);
     recording.difference = pairs.into_iter().take(replays / 2).find_map(compared);
@@ -42,37 +48,34 @@ pub(crate) fn compare_replicas(system: &System, plan: &Plan, report: &mut RunRep
 
 /// The positions of marks whose states may differ, each after that of the first mark with its group
 /// and index. With digests, this is the first difference. Without them, it is a sample: the last
-/// restored state of each group, and then its last state of any kind.
-fn pairs(marks: impl Iterator<Item = (Option<u32>, StateMark)>) -> Vec<[usize; 2]> {
+/// state of each origin in each group.
+fn pairs(marks: impl Iterator<Item = (usize, Option<u32>, StateMark)>) -> Vec<[usize; 2]> {
     let mut firsts = BTreeMap::new();
     let mut latest = BTreeMap::new();
-    for (position, (group, mark)) in marks.enumerate() {
+    for (position, group, mark) in marks {
         let (first, digest) = *firsts.entry((group, mark.index)).or_insert((position, mark.digest));
-        if mark.digest != digest {
+        if mark.digest.zip(digest).is_some_and(|(one, other)| one != other) {
             return vec![[first, position]];
-        } else if first != position && digest.is_none() {
-            latest.insert((mark.is_restored, group), [position, first]);
+        } else if first != position && mark.digest.is_none() {
+            latest.insert((mark.origin, group), [position, first]);
         }
     }
-    let ranked =
-        BTreeSet::from_iter(latest.into_iter().map(|((is_restored, _), it)| (is_restored, it)));
+    let ranked = BTreeSet::from_iter(latest.into_iter().map(|((origin, _), it)| (origin, it)));
     ranked.into_iter().rev().map(|(_, [position, first])| [first, position]).collect()
 }
 
 #[test]
 fn digests_lead_to_the_first_difference_and_without_them_restored_states_come_first() {
-    let of = |marks: &[(u32, u64, bool, Option<u64>)]| {
-        pairs(marks.iter().map(|&(group, index, is_restored, digest)| {
-            (Some(group), StateMark { node: labrpc::NodeId(1), index, is_restored, digest })
+    use labrpc::inspection::StateOrigin::{Log, Snapshot};
+    let of = |marks: &[(u32, u64, StateOrigin, Option<u64>)]| {
+        pairs(marks.iter().enumerate().map(|(position, &(group, index, origin, digest))| {
+            (position, Some(group), StateMark { node: labrpc::NodeId(1), index, origin, digest })
         }))
     };
-    let applied = |group, index, digest| (group, index, false, Some(digest));
+    let applied = |group, index, digest| (group, index, Log, Some(digest));
     let equal = [applied(1, 1, 7), applied(2, 1, 8), applied(1, 2, 9), applied(1, 1, 7)];
     assert_eq!(of(&equal), [[0; 2]; 0]);
     assert_eq!(of(&[&equal[..], &[applied(1, 2, 5), applied(1, 1, 5)]].concat()), [[2, 4]]);
-    let unknown = [(1, false), (2, false), (1, true), (1, false), (2, false), (3, true)];
-    assert_eq!(
-        of(&unknown.map(|(index, is_restored)| (1, index, is_restored, None))),
-        [[0, 2], [1, 4]]
-    );
+    let unknown = [(1, Log), (2, Log), (1, Snapshot), (1, Log), (2, Log), (3, Snapshot)];
+    assert_eq!(of(&unknown.map(|(index, origin)| (1, index, origin, None))), [[0, 2], [1, 4]]);
 }

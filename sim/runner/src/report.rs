@@ -131,7 +131,7 @@ impl RunReport {
         if let Some(lessons) = lessons.and_then(|(run, violation)| run.lessons(violation)) {
             timeline::choose_lesson(&mut timeline, &lessons);
         }
-        let proven = timeline::threads::lesson(&timeline);
+        let proven = timeline::threads::lesson(&timeline).or(timeline::replicas::lesson(&timeline));
         if let Some((lesson, violation)) = proven.zip(timeline.violation.as_mut()) {
             violation.lesson = lesson.into();
         }

@@ -15,6 +15,7 @@ use crate::rsm::replica::Replica;
 use crate::rsm::storage::{Storage, Stored};
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use labrpc::inspection::{StateMark, StateOrigin};
 use labrpc::settings;
 use labrpc::{Env, Time};
 use std::collections::BTreeMap;
@@ -154,6 +155,11 @@ impl<M: StateMachine> Driver<M> {
         let spare =
             checkpoints.storage.swap_spare_head(Bytes::new()).try_into_mut().unwrap_or_default();
         let batch = self.env.run_long(|| self.replica.take_batch_reusing(term, spare.into()));
+        let (node, origin) = (self.env.id(), StateOrigin::NewSnapshot);
+        if self.env.mark_state(|| Some(StateMark { node, index: index.0, origin, digest: None })) {
+            let reopened = self.replica.reopened(&batch);
+            reopened.into_iter().for_each(|it| it.tuned(&self.env.tuning()).show(&self.env));
+        }
         checkpoints.storage.room.begin_checkpoint();
         checkpoints.committing = Some(checkpoints.storage.commit(&checkpoints.latest, batch));
         checkpoints.log_bytes = 0;
@@ -261,7 +267,7 @@ impl<M: StateMachine> Driver<M> {
                 self.replica = Replica::new(self.config, settings.clone());
                 open(settings)?
             };
-        self.mark_state(true);
+        self.mark_state(StateOrigin::Snapshot);
         self.observe(|replica| Observation::Restored {
             index: last.index,
             digest: replica.digest(),

@@ -211,7 +211,7 @@ fn threads(timeline: &Timeline, violation: &FailedCheck) -> Vec<Vec<usize>> {
         latest(2, &|_, it| {
             it.kind == Receive && it.lane == last.lane && it.cause.is_some_and(is_odd)
         }),
-        latest(2, &|_, it| it.kind == Return),
+        latest(2, &|_, it| it.kind == Return && !it.text.ends_with("the run stopped its clients")),
     ]);
     threads
 }

@@ -28,7 +28,10 @@ struct ServiceRun<'a> {
 pub(super) fn threads(timeline: &Timeline, violation: &FailedCheck) -> Option<Vec<Vec<usize>>> {
     let events = &timeline.events;
     events.iter().find_map(CallText::answer)?;
-    if OF_SERVERS.split(' ').any(|it| it == violation.check) {
+    // A shard that has not been deleted is a matter of the service.
+    let keeps_too_much =
+        violation.check == "disk-size" && violation.detail.starts_with("the disk of ");
+    if OF_SERVERS.split(' ').any(|it| it == violation.check) && !keeps_too_much {
         return None;
     }
     let run = ServiceRun { timeline, horizon: horizon_of(timeline, violation) };

@@ -106,7 +106,13 @@ pub type RingProbe = Arc<dyn Fn() -> RingState + Send + Sync>;
 
 /// Values as traces show them.
 pub fn describe(values: &[Bytes]) -> String {
-    let texts: Vec<_> = values.iter().map(|value| String::from_utf8_lossy(value)).collect();
+    // The ends of a long value tell it from others.
+    const ENDS: usize = 20;
+    let lossy = String::from_utf8_lossy;
+    let texts = Vec::from_iter(values.iter().map(|value| match value.len() {
+        length if length <= 3 * ENDS => lossy(value).into_owned(),
+        length => format!("{}...{}", lossy(&value[..ENDS]), lossy(&value[length - ENDS..])),
+    }));
     format!("[{}]", texts.join(", "))
 }
 

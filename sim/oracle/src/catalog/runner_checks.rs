@@ -69,8 +69,8 @@ pub const RUNNER_CHECKS: &[CheckInfo] = &[
         source: "Herlihy and Wing, Linearizability; §8",
         lesson: "To its clients, the cluster looks like a single server. Start at the first \
                  response that fits no order of the operations: which server sent it, and what did \
-                 that server know? Typical causes are stale reads and retries that are executed \
-                 twice.",
+                 that server know? If it contains a value that no listed operation has written, \
+                 search the trace for that value.",
         watches: &[],
         when: When::After,
         needs: Needs::Nothing,

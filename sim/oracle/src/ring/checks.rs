@@ -66,8 +66,9 @@ pub const RING_CHECKS: &[CheckInfo] = &[
          the read began, unless a disk is lost. In a swarm, a read that finds nothing counts as \
          strict",
         "Dynamo §4.5; Lamport, On Interprocess Communication",
-        "This guarantee relies on the read and write quorums overlapping. List the servers in each \
-         quorum. Were they all home replicas, and had any new replica received its keys yet?",
+        "Compare the replies of the replicas with the result of the read. If one of them had the \
+         write, it was lost on the way to the client. If none had it, find out why the two quorums \
+         did not overlap.",
     ),
     check(
         "no-resurrection",

@@ -42,9 +42,9 @@ pub(crate) static INFO: CheckInfo = CheckInfo {
                returns the state after one entry of the log, and no later entry was acknowledged \
                before the read began",
     source: "§8; thesis 6.3 and 6.4",
-    lesson: "A reply is a promise about the log. Before the server replies to a write, its entry \
-             must be committed and executed. The entry must contain the operation of this client, \
-             and no earlier entry may have executed this operation.",
+    lesson: "A reply must be what a model of the store returns for the client's own committed entry. \
+             If the server has replied from the right entry, compare the state machine's code for \
+             this operation with the model's result.",
     watches: &[],
     when: When::Before,
     needs: Needs::Log,

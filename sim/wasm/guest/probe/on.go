@@ -56,7 +56,7 @@ func reportField(write uint32, text unsafe.Pointer, length uint32)
 func reportState(write uint32, text unsafe.Pointer, length uint32)
 
 //go:wasmimport shardlab mark
-func markState(index uint64, isRestored uint32) (mustShow uint32)
+func markState(index uint64, origin uint32) (mustShow uint32)
 
 //go:wasmimport shardlab holder
 func reportHolder(site uint32, goroutine uint64, lock uint32)

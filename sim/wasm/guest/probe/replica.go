@@ -9,31 +9,39 @@ import (
 	"strings"
 )
 
-// replica follows the messages that the service takes from Raft.
-var replica struct {
-	// The line that takes them. Another line would get them late, when the state is unknown.
-	site     Site
-	hasRelay bool
-	highest  int
-}
+// How a state has come about. The laboratory knows these numbers.
+const (
+	fromLog = iota
+	fromSnapshot
+	afterGap
+)
 
-// Taking is called when a service has got a command from Raft, and has yet to apply it.
+var (
+	// HasNewSnapshot is true if the service has got a snapshot since its last command. That includes
+	// one on its disk.
+	HasNewSnapshot bool
+	// The line that takes the messages of Raft. Another line would get them late.
+	taker    Site
+	hasRelay bool
+	// The highest index that the service has got.
+	lastTaken int
+)
+
+// Taking is called when a service has got a message from Raft, and has yet to apply it.
 func Taking(isCommand bool, index int, site Site) {
-	r := &replica
-	if !isCommand {
+	hasRelay, taker = hasRelay || taker != 0 && taker != site, site
+	HasNewSnapshot = HasNewSnapshot || !isCommand
+	if !isCommand || hasRelay || index <= lastTaken {
 		return
 	}
-	r.hasRelay = r.hasRelay || r.site != 0 && r.site != site
-	r.site = site
-	if r.hasRelay || index <= r.highest {
-		return
+	origin := uint32(afterGap)
+	if index == lastTaken+1 {
+		origin = fromLog
+	} else if HasNewSnapshot {
+		origin = fromSnapshot
 	}
-	isRestored := uint32(0)
-	if index > r.highest+1 {
-		isRestored = 1
-	}
-	r.highest = index
-	if markState(uint64(index-1), isRestored) == 1 {
+	lastTaken, HasNewSnapshot = index, false
+	if markState(uint64(index-1), origin) == 1 {
 		isAtMark = true
 		showFields()
 	}

@@ -3,7 +3,7 @@
 use super::GuestHost;
 use super::goroutines::HeldLock;
 use super::imports::{OWN, parts};
-use labrpc::inspection::{Field, StateMark};
+use labrpc::inspection::{Field, StateMark, StateOrigin};
 use labrpc::lock;
 use sim_model::checks::CheckInfo;
 use sim_model::system::ServiceObserver;
@@ -154,11 +154,11 @@ pub(super) fn define(linker: &mut Linker<GuestHost>) -> Result<()> {
             labrpc::sim::show_field(Field { node, name: name.into(), value: value.into(), place });
         });
     })?;
-    linker.func_wrap(OWN, "mark", |guest: Guest<'_>, index: u64, is_restored: u32| {
-        let (env, is_restored) = (&guest.data().env, is_restored == 1);
-        u32::from(
-            env.mark_state(|| Some(StateMark { node: env.id(), index, is_restored, digest: None })),
-        )
+    linker.func_wrap(OWN, "mark", |guest: Guest<'_>, index: u64, origin: u32| {
+        let env = &guest.data().env;
+        let origins = [StateOrigin::Log, StateOrigin::Snapshot, StateOrigin::Gap];
+        let mark = |&origin| StateMark { node: env.id(), index, origin, digest: None };
+        u32::from(env.mark_state(|| origins.get(origin as usize).map(mark)))
     })?;
     linker.func_wrap(
         OWN,

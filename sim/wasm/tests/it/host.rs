@@ -112,6 +112,13 @@ fn maps_selects_and_random_numbers_follow_the_seed() {
 }
 
 #[test]
+fn debug_output_changes_neither_selects_nor_random_numbers() {
+    let Some(quiet) = probe("quiet", 0, vec![]) else { return };
+    assert_eq!(probe("logging", 0, vec![]).unwrap(), quiet);
+    assert_ne!(probe("quiet", 1, vec![]).unwrap(), quiet);
+}
+
+#[test]
 fn the_clock_is_that_of_the_node_and_advances_for_a_loop_that_polls_it() {
     expect("clock", vec![], &["2026 2s"]);
     let jump = SimCommand::ClockJump { node: NODE, by: SimDuration::secs(55) };

@@ -18,6 +18,8 @@ func main() {
 		"chance": chance, "clock": clock, "echo": echo, "files": files, "host": host, "power": power,
 		"spin": spin, "allocate": allocate, "flood": flood, "exit": exit, "collect": collect,
 		"recurse": func() { recurse(0) },
+		"quiet":   func() { fmt.Println(choices(false)) },
+		"logging": func() { fmt.Println(choices(true)) },
 		"panic":   func() { hoard[3] = nil },
 	}
 	for name, part := range partsForLinux {

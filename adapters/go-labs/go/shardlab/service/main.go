@@ -41,6 +41,7 @@ func boot(start string, frame guest.Frame) {
 	me, gid, limit := number%groupSize, gidOf(number), int(frame.Numbers[6])-1
 	tester.MaxRaftState = limit
 	state, snapshot := frame.Data[:split:split], frame.Data[split:]
+	probe.HasNewSnapshot = len(snapshot) > 0
 	persister := construct("ShardlabPersister", state, snapshot, &node.Disk{})
 	if create, hasRaft := student["raft.Make"]; hasRaft {
 		message := reflect.PointerTo(reflect.TypeOf(create).In(3).Elem())

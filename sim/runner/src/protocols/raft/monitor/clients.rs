@@ -122,8 +122,8 @@ fn with_lesson(error: ConfigError) -> (String, Option<&'static str>) {
         ConfigError::Content(detail) => (
             detail,
             Some(
-                "Compare this configuration with the one before it. The request must have its effect \
-             once, also if it is repeated, and no more shards may move than the balance needs.",
+                "Compare this configuration with the one before it, and with the request that has led \
+                 from one to the other.",
             ),
         ),
     }
