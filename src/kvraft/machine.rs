@@ -21,7 +21,7 @@ use labrpc::{Index, Tuning};
 use std::ops::Bound;
 
 /// A key/value store. It holds all keys in kvraft, and the keys of one shard in shardkv.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Kv {
     pub(crate) config: ServiceConfig,
     pub(super) tuning: Tuning,
@@ -34,6 +34,21 @@ pub struct Kv {
     pub(super) changes: ChangeLog,
     /// No key was removed after this revision. Servers may have different values.
     pub(super) last_removal: u64,
+}
+
+/// Shows only what is equal on all servers.
+impl std::fmt::Debug for Kv {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Kv { config: _, tuning: _, map, totals, clock, deadlines, changes, last_removal: _ } =
+            self;
+        f.debug_struct("Kv")
+            .field("map", map)
+            .field("totals", totals)
+            .field("clock", clock)
+            .field("deadlines", deadlines)
+            .field("changes", changes)
+            .finish()
+    }
 }
 
 impl Default for Kv {

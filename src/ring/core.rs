@@ -418,6 +418,13 @@ impl RingNode {
     /// Adds what `other` has seen to the object of a key.
     #[track_caller]
     pub(super) fn merge(&mut self, key: &Bytes, other: &Object) {
+        if let Some(object) = self.merged(key, other) {
+            self.put(key, object, None);
+        }
+    }
+
+    /// `None` if the stored object has seen it all.
+    fn merged(&mut self, key: &Bytes, other: &Object) -> Option<Object> {
         let stored = self.store.get(key);
         let absent = Object::default();
         let before = stored.as_ref().map_or(&absent, |stored| &stored.object);
@@ -429,9 +436,7 @@ impl RingNode {
             versioning.merge(&mut reversed, before);
             assert!(object == reversed, "the result of a merge depends on the order of its copies");
         }
-        if object != *before {
-            self.put(key, object, None);
-        }
+        (object != *before).then_some(object)
     }
 
     /// `epoch` is that of this node, if it has coordinated the change.

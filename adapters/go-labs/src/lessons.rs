@@ -32,6 +32,14 @@ pub const UNORDERED_SAVES: Advice = (
      newer one, and a restart then forgets a vote or an entry.",
 );
 
+pub(crate) const SHARED_ARGUMENTS: Advice = (
+    &["data-race"],
+    " encode",
+    "2",
+    "`Call` encodes its arguments and its reply without your lock, so give it a copy of each slice \
+     and map, such as the entries. To see the other failures first, add `--disable data-race`.",
+);
+
 pub const OWN_PANIC: &str = "Either a type or a function of the skeleton differs from what \
     shardlab expects, or shardlab has a bug. If you have changed none of them, please report this.";
 

@@ -1,7 +1,9 @@
 //! What a student reads about a failure, with the names of the Go labs.
 
 use crate::labs::{Design, Lab};
-use crate::lessons::{Advice, LAB_INTERFACE, MISUSED_TIMER, OWN_PANIC, UNORDERED_SAVES};
+use crate::lessons::{
+    Advice, LAB_INTERFACE, MISUSED_TIMER, OWN_PANIC, SHARED_ARGUMENTS, UNORDERED_SAVES,
+};
 use crate::program::GoPart;
 use crate::{mapreduce, raft, services};
 use shardlab_labs::shard::key_to_shard;
@@ -33,7 +35,7 @@ impl GoPart {
             Lab::Raft => Vec::from_iter(raft::advice::ADVICE),
             _ => services::advice::of(self.checkout.design, self.name).collect(),
         };
-        table.extend([&UNORDERED_SAVES, &MISUSED_TIMER]);
+        table.extend([&SHARED_ARGUMENTS, &UNORDERED_SAVES, &MISUSED_TIMER]);
         table.retain(|(checks, words, part, _)| {
             checks.contains(&&*found.check)
                 && words.split('*').all(|it| found.detail.contains(it))

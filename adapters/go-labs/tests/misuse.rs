@@ -12,7 +12,7 @@ const START: &str =
 const APPENDED: &str = "\tif bug != \"start-not-persisted\"";
 
 /// The name of a bug, a line of `raft.go`, and the code to insert before it.
-const CHANGES: [[&str; 3]; 10] = [
+const CHANGES: [[&str; 3]; 11] = [
     // No goroutine of a server may save while another one does.
     [
         "saves-without-lock",
@@ -36,6 +36,14 @@ const CHANGES: [[&str; 3]; 10] = [
         START,
         "done := false
          go func() { time.Sleep(time.Millisecond); rf.mu.Lock(); done = true; rf.mu.Unlock() }()
+         for seen := false; !seen; { rf.mu.Lock(); seen = done; rf.mu.Unlock() }",
+    ],
+    [
+        "polling-beside-a-lock",
+        START,
+        "done, other := false, new(sync.Mutex)
+         go func() { other.Lock(); time.Sleep(time.Millisecond); rf.mu.Lock(); done = true; rf.mu.Unlock(); other.Unlock() }()
+         time.Sleep(time.Microsecond)
          for seen := false; !seen; { rf.mu.Lock(); seen = done; rf.mu.Unlock() }",
     ],
     ["endless-start", START, "defer time.Sleep(time.Hour)"],
@@ -104,8 +112,10 @@ fn a_slow_start_passes_as_in_the_course() {
 
 #[test]
 fn a_loop_that_polls_without_a_pause_passes_as_in_the_course() {
-    let Some(report) = run("3b-basic-agree", "polling-start", Record::Nothing) else { return };
-    assert_eq!(report.violation(), None);
+    for bug in ["polling-start", "polling-beside-a-lock"] {
+        let Some(report) = run("3b-basic-agree", bug, Record::Nothing) else { return };
+        assert_eq!(report.violation(), None, "{bug}");
+    }
 }
 
 #[test]

@@ -202,8 +202,10 @@ fn the_steps_of_a_ring_and_the_calls_of_clerks_have_their_lines() {
 fn a_go_struct_shows_its_arrays_and_maps_with_the_lines_that_wrote_them() {
     let fields = "type Raft struct { tally [3]int; shards [2]struct{ keys map[string][]int }";
     let answer = "\treturn rf.currentTerm, rf.role == leader";
-    let writes =
-        format!("rf.tally[1] = 7\nrf.shards[1].keys = map[string][]int{{\"k\": {{8}}}}\n{answer}");
+    // Without the space that gofmt adds, a hook must not merge with the keyword.
+    let writes = format!(
+        "for range(rf.shards[0].keys) {{}}\nrf.tally[1] = 7\nrf.shards[1].keys = map[string][]int{{\"k\": {{8}}}}\n{answer}"
+    );
     let file = "raft1/raft.go";
     let edits = [[file, "type Raft struct {", fields], [file, answer, &writes]];
     let Some(home) = solution_with(&edits) else { return };

@@ -100,13 +100,19 @@ pub(crate) fn difference(timeline: &Timeline) -> Option<(String, Vec<String>)> {
         format!("{} after e{event} ({how})", name(mark))
     });
     let title = format!("The state at #{} differs between {later} and {first}", marks[0].1.index);
-    let is_one_node = marks[0].1.node == marks[1].1.node;
     let sentence = |field: &FieldDifference| {
         let [later, first] = [0, 1].map(|nth| {
             let value = field.values[nth].as_deref().unwrap_or("missing");
             let (event, mark) = marks[nth];
-            let side =
-                if is_one_node { format!("after e{event}") } else { format!("on {}", name(mark)) };
+            let side = match (marks[0].1.origin, nth) {
+                (StateOrigin::NewSnapshot, 0) => "in the snapshot".into(),
+                _ if marks[0].1.node == marks[1].1.node
+                    && marks[0].1.origin != StateOrigin::NewSnapshot =>
+                {
+                    format!("after e{event}")
+                }
+                _ => format!("on {}", name(mark)),
+            };
             let place = field.places[nth].as_ref().map(|it| format!(" [{it}]"));
             format!("{value} {side}{}", place.unwrap_or_default())
         });

@@ -18,11 +18,12 @@ const PILE: usize = 8;
 const LONG_IDLE: Duration = Duration::from_secs(1);
 
 impl Timeline {
-    /// Adds the threads that belong to the program under test.
+    /// Adds the threads that belong to the program under test, and those of clients.
     pub fn add_threads<'a>(&mut self, threads: impl Iterator<Item = &'a Thread>) {
         for thread in threads.filter(|it| it.node.slot() < self.lanes.len()) {
             let origin = thread.origin.clone().filter(|it| !is_foreign(it));
-            if origin.is_some() || !thread.stack.is_empty() {
+            let is_client = self.lanes[thread.node.slot()].client;
+            if origin.is_some() || !thread.stack.is_empty() || is_client {
                 self.threads.push(Thread { origin, ..thread.clone() });
             }
         }
@@ -40,6 +41,10 @@ fn groups<'a>(threads: impl Iterator<Item = &'a Thread>, depth: usize) -> Vec<Ve
         groups.entry(key).or_default().push(it);
     }
     groups.into_values().collect()
+}
+
+fn is_in_program(thread: &Thread) -> bool {
+    thread.origin.is_some() || !thread.stack.is_empty()
 }
 
 fn place_of(thread: &Thread) -> Option<&str> {
@@ -72,7 +77,10 @@ fn suspects(timeline: &Timeline) -> Vec<Vec<&Thread>> {
     // The holder of a lock can keep it through many short waits.
     let is_stuck =
         |it: &&Thread| it.held_lock.is_some() || it.idle.is_none_or(|idle| idle >= LONG_IDLE);
-    let mut groups = groups(timeline.threads.iter().filter(is_stuck), SHOWN_CALLS);
+    let mut groups = groups(
+        timeline.threads.iter().filter(|it| is_in_program(it)).filter(is_stuck),
+        SHOWN_CALLS,
+    );
     groups.retain(|group| {
         let thread = group[0];
         let has_pile = group.chunk_by(|a, b| a.node == b.node).any(|it| it.len() > PILE);
@@ -124,7 +132,8 @@ fn awaited(timeline: &Timeline) -> Vec<Vec<&Thread>> {
     let mut groups = groups(threads.into_iter(), SHOWN_CALLS);
     groups.sort_by_key(|group| {
         let is_named = group.iter().any(|it| mentions(&violation.detail, node_name(timeline, it)));
-        Reverse((timeline.lanes[group[0].node.slot()].client, is_named, group.len()))
+        let is_client = timeline.lanes[group[0].node.slot()].client;
+        Reverse((is_in_program(group[0]), is_client, is_named, group.len()))
     });
     groups
 }
@@ -151,7 +160,8 @@ pub fn blocked(timeline: &Timeline) -> Vec<String> {
         let nodes = Vec::from_iter(nodes.into_iter().map(|it| it.1)).join(" ");
         let Thread { stack, origin, noun, .. } = group[0];
         let mut calls = stack.iter().take(SHOWN_CALLS).map(call_text);
-        let started = || format!("the {noun} from {}", origin.as_deref().unwrap_or_default());
+        let started =
+            || origin.as_ref().map_or("the tester".into(), |it| format!("the {noun} from {it}"));
         let innermost = calls.next().unwrap_or_else(started);
         let callers = String::from_iter(calls.map(|it| format!(", called by {it}")));
         let comma = if callers.is_empty() { "" } else { "," };
@@ -206,7 +216,7 @@ pub(crate) fn stuck_line(timeline: &Timeline) -> Option<(&str, &'static str)> {
 
 /// The stacks of one node. Threads with equal stacks appear once.
 pub fn stacks(timeline: &Timeline, lane: usize) -> Vec<String> {
-    let own = timeline.threads.iter().filter(|it| it.node.slot() == lane);
+    let own = timeline.threads.iter().filter(|it| it.node.slot() == lane && is_in_program(it));
     let lines_of = |group: Vec<&Thread>| {
         let Thread { stack, origin, noun, .. } = group[0];
         let mut lines = vec![format!("  A {noun} {}", activity(&group))];

@@ -99,7 +99,13 @@ func (r *rewriter) isWrapper(function *ast.FuncDecl) bool {
 }
 
 // Edits at the same position keep the order in which they were made.
-func (r *rewriter) insert(at token.Pos, text string) { r.edits = append(r.edits, edit{at, at, text}) }
+func (r *rewriter) insert(at token.Pos, text string) {
+	// A keyword may come directly before, as in `range(list)`.
+	if strings.HasPrefix(text, probe) {
+		text = " " + text
+	}
+	r.edits = append(r.edits, edit{at, at, text})
+}
 
 func (r *rewriter) text(from, to token.Pos) string {
 	return r.source[r.file.Offset(from):r.file.Offset(to)]

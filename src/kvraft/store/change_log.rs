@@ -19,7 +19,7 @@ pub const CHANGE_OVERHEAD: u64 = 48;
 /// The most memory that stays reserved for encoding a change.
 const SCRATCH_BYTES: usize = 4 << 10;
 
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Default)]
 pub(crate) struct ChangeLog {
     /// The number of all changes so far.
     revision: u64,
@@ -68,6 +68,17 @@ fn borrowed(change: &KeyChange) -> ChangeRef<'_> {
         ChangeKind::Expire => KindRef::Expire,
     };
     (change.revision, &change.key, change.version, kind)
+}
+
+/// Leaves out the encoded changes, which would be thousands of numbers.
+impl std::fmt::Debug for ChangeLog {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ChangeLog")
+            .field("revision", &self.revision)
+            .field("kept", &self.kept.len())
+            .field("bytes", &self.bytes)
+            .finish()
+    }
 }
 
 impl ChangeLog {

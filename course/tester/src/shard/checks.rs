@@ -27,9 +27,9 @@ pub const ONE_OWNER: CheckInfo = CheckInfo::external(
     "At most one group serves a shard. While no change is under way, the group that the current \
      configuration names serves it",
     "the course, parts 5A to 5C: freeze, install, delete",
-    "Follow this shard through the trace: each freeze, install and delete, with its number. Look \
-     for a step that is missing, that comes too early, or that a group accepts even though it is \
-     stale.",
+    "The tester asks each group through your clerk, so first check that the answers among the key \
+     events agree with this message. If they do, follow each freeze, install and delete of the \
+     shard, with its number.",
 );
 
 /// The pause before a group that has not answered is asked again.

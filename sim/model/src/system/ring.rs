@@ -106,14 +106,18 @@ pub type RingProbe = Arc<dyn Fn() -> RingState + Send + Sync>;
 
 /// Values as traces show them.
 pub fn describe(values: &[Bytes]) -> String {
-    // The ends of a long value tell it from others.
+    let texts = Vec::from_iter(values.iter().map(|value| describe_value(value)));
+    format!("[{}]", texts.join(", "))
+}
+
+/// A value for people. The ends of a long one tell it from others.
+pub fn describe_value(value: &[u8]) -> String {
     const ENDS: usize = 20;
     let lossy = String::from_utf8_lossy;
-    let texts = Vec::from_iter(values.iter().map(|value| match value.len() {
+    match value.len() {
         length if length <= 3 * ENDS => lossy(value).into_owned(),
         length => format!("{}...{}", lossy(&value[..ENDS]), lossy(&value[length - ENDS..])),
-    }));
-    format!("[{}]", texts.join(", "))
+    }
 }
 
 /// The configuration of a server at boot.

@@ -398,7 +398,7 @@ impl RingOracle {
     fn name(&self, at: usize) -> String {
         let key = String::from_utf8_lossy(&self.writes[at].key);
         match &self.writes[at].value {
-            Some(value) => format!("`{key} = {}`", String::from_utf8_lossy(value)),
+            Some(value) => format!("`{key} = {}`", sim_model::system::ring::describe_value(value)),
             None => format!("a delete of `{key}`"),
         }
     }

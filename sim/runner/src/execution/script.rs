@@ -487,7 +487,10 @@ impl PlanRunner {
             |runner: &mut PlanRunner| runner.shared.busy_clients().is_none().then_some(());
         self.wait_until(deadline, finished).await;
         let Some((busy, first)) = self.shared.busy_clients() else { return Ok(()) };
-        let detail = format!("{busy} clients had not finished within {timeout}");
+        let detail = format!(
+            "{busy} client{} had not finished within {timeout}",
+            if busy == 1 { "" } else { "s" }
+        );
         self.violate_for("progress", detail, Cause::waiting_client(first))
     }
 

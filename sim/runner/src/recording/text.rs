@@ -259,7 +259,11 @@ pub(super) fn ring_client(step: &RingClientStep) -> String {
     match step {
         RingClientStep::Get { key, quorums } => format!("invokes get {} ({quorums})", text(key)),
         RingClientStep::Write { key, value: Some(value), quorums } => {
-            format!("invokes put {} = {} ({quorums})", text(key), text(value))
+            format!(
+                "invokes put {} = {} ({quorums})",
+                text(key),
+                sim_model::system::ring::describe_value(value)
+            )
         }
         RingClientStep::Write { key, value: None, quorums } => {
             format!("invokes delete {} ({quorums})", text(key))

@@ -86,14 +86,20 @@ func Wait(condition *sync.Cond, site Site) {
 	hold(condition.L, site, true)
 }
 
-// Holders returns the sites at which the locks were taken that are held now.
-func Holders() (all []Site) {
-	for _, held := range slices.Clone(holdings) {
-		if lock, can := held.lock.(interface{ TryLock() bool }); can && lock.TryLock() {
-			held.lock.Unlock()
-		} else if !slices.Contains(all, held.site) {
-			all = append(all, held.site)
+// HoldsLock tells whether this goroutine holds a lock.
+func HoldsLock() bool {
+	g, _, _ := enter(nil)
+	leave()
+	return slices.ContainsFunc(slices.Clone(holdings), func(held holding) bool {
+		if held.holder != g {
+			return false
 		}
-	}
-	return all
+		// Code that is not instrumented may have unlocked it.
+		lock, can := held.lock.(interface{ TryLock() bool })
+		isFree := can && lock.TryLock()
+		if isFree {
+			held.lock.Unlock()
+		}
+		return !isFree
+	})
 }

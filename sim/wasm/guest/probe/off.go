@@ -21,7 +21,7 @@ func goroutineID() uint64 { return 0 }
 
 func defineSite(uint32, unsafe.Pointer, uint32) {}
 
-func reportRace(_, _, _, _ uint32) {}
+func reportRace(_, _, _, _, _ uint32) {}
 
 func askForDelay(uint32) int64 { return 0 }
 

@@ -133,7 +133,7 @@ func (history *wordHistory) add(g *goroutine, now *pastAccess) {
 		conflicts := (past.writes || now.writes) && !(past.isAtomic && now.isAtomic)
 		if !isOrdered && past.bytes&now.bytes != 0 && conflicts && !hasRace {
 			hasRace = true
-			reportRace(now.site.Number(), flag(now.writes), past.site.Number(), flag(past.writes))
+			reportRace(now.site.Number(), flag(now.writes), past.site.Number(), flag(past.writes), flag(g.locks > 0))
 		}
 		// Whatever would race with such an access also races with the new one.
 		if isOrdered && past.bytes&^now.bytes == 0 && (now.writes || !past.writes) && (past.isAtomic || !now.isAtomic) {

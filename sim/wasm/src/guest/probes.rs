@@ -19,9 +19,8 @@ pub const DATA_RACE: &CheckInfo = &CheckInfo::external(
     "If two goroutines use a variable and one of them writes it, a lock, a channel or another \
      synchronization orders the two accesses",
     "The Go Memory Model",
-    "Both lines must hold the same lock, and `RLock` is not enough for a write. `Call` encodes its \
-     arguments without your lock, so give it a copy of the entries. To see the other failures \
-     first, add `--disable data-race`.",
+    "Both lines must hold the same lock, and `RLock` is not enough for a write. To see the other \
+     failures first, add `--disable data-race`.",
 );
 
 /// A place in the code, and what stands there.
@@ -99,7 +98,13 @@ impl GuestProbes {
         self.observer.code().is_some_and(|code| code.remark(CodeRemark { line, what }))
     }
 
-    fn race(&self, name: &str, (number, writes): (u32, bool), (earlier, has_written): (u32, bool)) {
+    fn race(
+        &self,
+        name: &str,
+        (number, writes): (u32, bool),
+        (earlier, has_written): (u32, bool),
+        holds_lock: bool,
+    ) {
         let Some((site, earlier)) = self.site(number).zip(self.site(earlier)) else { return };
         let access = |site: &Site, verbs: [&str; 4], writes: bool| match &*site.variable {
             "" => verbs[2 + usize::from(writes)].to_owned(),
@@ -107,12 +112,17 @@ impl GuestProbes {
         };
         let now = access(&site, ["reads", "writes", "encodes a value", "decodes a reply"], writes);
         let before = ["read", "written", "encoded that memory", "decoded a reply into that memory"];
-        let detail = format!(
-            "{name} has a data race\n  a goroutine {now} ({})\n  another one has {} ({})",
-            site.line,
-            access(&earlier, before, has_written),
-            earlier.line
-        );
+        let mut both = [
+            format!("{now} ({})", site.line),
+            format!("has {} ({})", access(&earlier, before, has_written), earlier.line),
+        ];
+        // A report points at the first place, which should be the one that lacks the lock.
+        if holds_lock {
+            both = [both[1].clone(), format!("{} with a lock held", both[0])];
+        }
+        let [first, second] = both;
+        let detail =
+            format!("{name} has a data race\n  a goroutine {first}\n  another one {second}");
         if self.remark(number, CodeEvent::Race(format!("a goroutine {now} in a data race"))) {
             self.observer.violate(DATA_RACE, detail);
         }
@@ -169,12 +179,13 @@ pub(super) fn define(linker: &mut Linker<GuestHost>) -> Result<()> {
             inspection.held.extend(place.map(|place| HeldLock { address: lock, holder, place }));
         },
     )?;
-    let race = |guest: Guest<'_>, site: u32, writes: u32, earlier: u32, has_written: u32| {
-        let GuestHost { probes, name, .. } = guest.data();
-        probes
-            .iter()
-            .for_each(|it| it.race(name, (site, writes == 1), (earlier, has_written == 1)));
-    };
+    let race =
+        |guest: Guest<'_>, site: u32, writes: u32, earlier: u32, has_written: u32, locks: u32| {
+            let GuestHost { probes, name, .. } = guest.data();
+            probes.iter().for_each(|it| {
+                it.race(name, (site, writes == 1), (earlier, has_written == 1), locks == 1)
+            });
+        };
     linker.func_wrap(OWN, "race", race)?;
     linker.func_wrap(OWN, "delay", |guest: Guest<'_>, lock: u32| {
         let delay = guest.data().probes.as_ref().and_then(|it| it.delay(lock));

@@ -46,8 +46,9 @@ func locked(lock sync.Locker, change func()) func() {
 }
 
 var cases = map[string]func(s *server){
-	"racy-field":  func(s *server) { inTurn(locked(s, func() { s.term++ }), func() { use(s.term) }) },
-	"racy-global": func(*server) { inTurn(func() { global = 1 }, func() { global = 2 }) },
+	"racy-field":       func(s *server) { inTurn(locked(s, func() { s.term++ }), func() { use(s.term) }) },
+	"racy-before-lock": func(s *server) { inTurn(func() { use(s.term) }, locked(s, func() { s.term++ })) },
+	"racy-global":      func(*server) { inTurn(func() { global = 1 }, func() { global = 2 }) },
 	"racy-local": func(*server) {
 		votes := 0
 		inTurn(func() { votes++ }, func() { votes++ })

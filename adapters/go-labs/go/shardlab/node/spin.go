@@ -35,7 +35,7 @@ func pauseIfSpinning(line int) {
 	}
 	probe.Unordered(func() {
 		// Under a lock, the loop computes, such as a search of a long log. That must take no time.
-		if len(probe.Holders()) > 0 {
+		if probe.HoldsLock() {
 			return
 		}
 		if !loop.isNoted {

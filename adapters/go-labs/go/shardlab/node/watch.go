@@ -44,8 +44,8 @@ var (
 	// The last send to applyCh, and the ticks since then.
 	sender      probe.Site
 	senderTicks int
-	// Whether Kill has returned. The server may then stop working.
-	isKilled bool
+	// Whether Kill has been called, and whether it has returned. The server may then stop working.
+	isDying, isKilled bool
 )
 
 func (c *caller) call(method string, call func()) {
@@ -60,6 +60,7 @@ func Call(method string, call func()) { service.call(method, call) }
 
 // Kill calls that method of Raft, and stops watching the server.
 func Kill(kill func()) {
+	isDying = true
 	Call("Kill", kill)
 	isKilled = true
 }
@@ -77,6 +78,10 @@ func ReportState(peer Raft) {
 	for range link.Activity {
 		runtime.Gosched()
 		observer.call("GetState", func() { now.term, now.leads = peer.GetState() })
+		// Some Rafts tell their service with a term of -1 that they have been killed.
+		if isDying && now.term < known.term {
+			now = state{term: known.term}
+		}
 		if now != known {
 			known = now
 			link.Send(link.State, nil, uint64(max(now.term, 0)), link.Flag(now.leads))
