@@ -29,6 +29,7 @@ mod raft_scripts;
 mod raft_wire;
 mod read_scale;
 mod receiver_room;
+mod replica_states;
 mod ring_mechanisms;
 mod ring_scale;
 mod ring_scenarios;

@@ -115,7 +115,8 @@ fn progress_is_required_everywhere_and_other_limits_only_in_their_years() {
 fn calls_must_return_after_kill_if_the_tests_of_the_checkout_call_it() {
     let kill = "func (rf *Raft) Kill() {
         rf.mu.Lock(); defer rf.mu.Unlock()
-        if bug != \"patient\" { rf.observeTerm(rf.currentTerm + 1) }
+        if bug == \"never-snapshots\" { rf.currentTerm, rf.role = -1, follower
+        } else if bug != \"patient\" { rf.observeTerm(rf.currentTerm + 1) }
     }
     func (rf *Raft) GetState";
     let Some(home) = solution_with(&[["raft1/raft.go", "func (rf *Raft) GetState", kill]]) else {
@@ -125,5 +126,7 @@ fn calls_must_return_after_kill_if_the_tests_of_the_checkout_call_it() {
     lab(home, line, 2);
     write_tests(home, "kvraft1/rsm", "func TestShutdown4A(t *testing.T) {}");
     lab(home, line, 0);
+    // This name only selects the other way to end the term.
+    lab(home, &format!("{line} --bug never-snapshots"), 0);
     assert!(lab(home, &format!("{line} --bug patient"), 1).contains("still waits"));
 }

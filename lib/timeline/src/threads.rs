@@ -121,19 +121,17 @@ fn node_name<'a>(timeline: &'a Timeline, thread: &Thread) -> &'a str {
 /// threads of the nodes that the violation names.
 fn awaited(timeline: &Timeline) -> Vec<Vec<&Thread>> {
     let Some(violation) = &timeline.violation else { return Vec::new() };
-    let is_called = |it: &&Thread| it.origin.is_none() && it.activity != PANICS;
-    let mut threads = Vec::from_iter(timeline.threads.iter().filter(is_called));
+    let all = || timeline.threads.iter().filter(|it| it.activity != PANICS);
+    let mut threads = Vec::from_iter(all().filter(|it| it.origin.is_none() && is_in_program(it)));
     if threads.is_empty() {
         let claim = violation.detail.lines().next().unwrap_or_default();
-        let is_named =
-            |it: &&Thread| it.origin.is_some() && mentions(claim, node_name(timeline, it));
-        threads.extend(timeline.threads.iter().filter(is_named));
+        threads.extend(all().filter(|it| mentions(claim, node_name(timeline, it))));
     }
     let mut groups = groups(threads.into_iter(), SHOWN_CALLS);
     groups.sort_by_key(|group| {
         let is_named = group.iter().any(|it| mentions(&violation.detail, node_name(timeline, it)));
         let is_client = timeline.lanes[group[0].node.slot()].client;
-        Reverse((is_in_program(group[0]), is_client, is_named, group.len()))
+        Reverse((is_client, is_named, group.len()))
     });
     groups
 }

@@ -80,8 +80,8 @@ pub struct Recording {
     pub samples: Vec<(u64, NodeId, StateSample)>,
     /// The nodes after the last event. See [`Record::Inspected`]; a timeout has this too.
     pub inspection: Option<Arc<Inspection>>,
-    /// Each with the number of the event before it.
-    pub(super) marks: Vec<(u64, StateMark)>,
+    /// See [`Record::AtMark`]. Each with the number of the event before it.
+    pub marks: Vec<(u64, StateMark)>,
     pub(super) difference: Option<StateDifference>,
 }
 
