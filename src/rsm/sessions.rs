@@ -117,7 +117,7 @@ impl<R> ApplyOutcome<R> {
 }
 
 /// The client sessions of a service, part of its replicated state. `R` is the type of replies.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Sessions<R> {
     /// Only planted bugs read these settings.
     config: ServiceConfig,
@@ -128,6 +128,18 @@ pub struct Sessions<R> {
     sum: u64,
     /// Sessions that were evicted since the last [`Sessions::take_evicted`]; not replicated state.
     evicted: Vec<SessionId>,
+}
+
+/// Shows only what is equal on all servers.
+impl<R: fmt::Debug> fmt::Debug for Sessions<R> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Sessions { config: _, table, watermark, sum, evicted: _ } = self;
+        f.debug_struct("Sessions")
+            .field("table", table)
+            .field("watermark", watermark)
+            .field("sum", sum)
+            .finish()
+    }
 }
 
 impl<R: Clone + Hash + Serialize + DeserializeOwned> Sessions<R> {

@@ -7,20 +7,21 @@ use crate::{Record, RunReport, run_plan};
 use labrpc::inspection::{Field, StateMark, StateOrigin};
 use sim_model::plan::Plan;
 use sim_model::system::System;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use timeline::replicas::{ReplicaState, StateDifference};
 
-/// What the replays may [cost](RunReport::cost), and the limits of their number.
+/// After the first few pairs, no replay begins once the others have [cost](RunReport::cost) this.
 const COST: Duration = Duration::from_secs(3);
-const REPLAYS: std::ops::RangeInclusive<u64> = 4..=16;
+const FEWEST_PAIRS: usize = 2;
 
 /// These failures name their own line, whatever the state is.
 const SELF_EVIDENT: [&str; 4] = ["data-race", "deadlock", "endless-loop", "not-written"];
 
 /// Adds the first difference that it finds to the recording of a failed run.
 pub(crate) fn compare_replicas(system: &System, plan: &Plan, report: &mut RunReport) {
-    let replays = report.runs_within(COST, REPLAYS) as usize;
+    let cost_of_event = report.cost.div_f64(report.events.max(1) as f64);
     let check = report.violation().map(|it| it.check.clone());
     let needs_it = check.as_deref().is_some_and(|it| !SELF_EVIDENT.contains(&it));
     let Some(recording) = report.recording.as_mut().filter(|_| needs_it) else { return };
@@ -43,25 +44,38 @@ pub(crate) fn compare_replicas(system: &System, plan: &Plan, report: &mut RunRep
     let pairs = pairs(wanted.map(|(position, it)| (position, plan.group_of(it.1.node), it.1)));
     let compared =
         |[first, later]: [usize; 2]| StateDifference::between(&state_at(first)?, &state_at(later)?);
-    recording.difference = pairs.into_iter().take(replays / 2).find_map(compared);
+    let mut spent = Duration::ZERO;
+    let is_affordable = |(nth, pair): &(usize, [usize; 2])| {
+        let events = pair.iter().map(|at| marks[*at].0).sum::<u64>();
+        let before = spent;
+        spent += cost_of_event.mul_f64(events as f64);
+        *nth < FEWEST_PAIRS || before < COST
+    };
+    recording.difference =
+        pairs.into_iter().enumerate().take_while(is_affordable).find_map(|it| compared(it.1));
 }
 
 /// The positions of marks whose states may differ, each after that of the first mark with its group
-/// and index. With digests, this is the first difference. Without them, it is a sample: the last
-/// state of each origin in each group.
+/// and index. With digests, this is the first difference. Without them, it is a sample: the first
+/// and the last state of each origin in each group. The first may have nothing to lose yet, and the
+/// last may be compared with a state that has lost the same.
 fn pairs(marks: impl Iterator<Item = (usize, Option<u32>, StateMark)>) -> Vec<[usize; 2]> {
     let mut firsts = BTreeMap::new();
-    let mut latest = BTreeMap::new();
+    let mut samples = BTreeMap::new();
     for (position, group, mark) in marks {
         let (first, digest) = *firsts.entry((group, mark.index)).or_insert((position, mark.digest));
+        let pair = [first, position];
         if mark.digest.zip(digest).is_some_and(|(one, other)| one != other) {
-            return vec![[first, position]];
+            return vec![pair];
         } else if first != position && mark.digest.is_none() {
-            latest.insert((mark.origin, group), [position, first]);
+            samples.entry((mark.origin, group)).or_insert([pair; 2])[1] = pair;
         }
     }
-    let ranked = BTreeSet::from_iter(latest.into_iter().map(|((origin, _), it)| (origin, it)));
-    ranked.into_iter().rev().map(|(_, [position, first])| [first, position]).collect()
+    let ranked = samples.into_iter().flat_map(|((origin, _), [earliest, latest])| {
+        let earliest = Some(earliest).filter(|_| origin != StateOrigin::Log);
+        earliest.into_iter().chain([latest]).map(move |pair| (Reverse(origin), pair))
+    });
+    BTreeSet::from_iter(ranked).into_iter().map(|it| it.1).collect()
 }
 
 #[test]
@@ -76,6 +90,10 @@ fn digests_lead_to_the_first_difference_and_without_them_restored_states_come_fi
     let equal = [applied(1, 1, 7), applied(2, 1, 8), applied(1, 2, 9), applied(1, 1, 7)];
     assert_eq!(of(&equal), [[0; 2]; 0]);
     assert_eq!(of(&[&equal[..], &[applied(1, 2, 5), applied(1, 1, 5)]].concat()), [[2, 4]]);
-    let unknown = [(1, Log), (2, Log), (1, Snapshot), (1, Log), (2, Log), (3, Snapshot)];
-    assert_eq!(of(&unknown.map(|(index, origin)| (1, index, origin, None))), [[0, 2], [1, 4]]);
+    let unknown =
+        [(1, Log), (2, Log), (1, Snapshot), (1, Log), (2, Log), (3, Snapshot), (2, Snapshot)];
+    assert_eq!(
+        of(&unknown.map(|(index, origin)| (1, index, origin, None))),
+        [[0, 2], [1, 6], [1, 4]]
+    );
 }

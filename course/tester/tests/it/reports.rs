@@ -40,8 +40,10 @@ fn a_crash_of_all_servers_is_one_key_event_and_its_lesson_is_about_snapshots() {
     let run = first_failure(solution::submission(), "5a-shutdown", "snapshot-omits-ownership");
     let events = key_events(&run);
     assert!(events.iter().any(|it| it.contains("S11 and S12: CRASH")), "{events:#?}");
+    let (_, fields) = &run.inspection()[0];
+    assert!(fields.iter().any(|it| it.contains("].phase is ")), "{fields:#?}");
     let lesson = run.violation.unwrap().lesson;
-    assert!(lesson.contains("has frozen in e") && lesson.contains("snapshots must"), "{lesson}");
+    assert!(lesson.starts_with("A snapshot must bring back"), "{lesson}");
 }
 
 /// The service of lab 4 as a group that keeps all its shards.
