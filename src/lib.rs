@@ -62,6 +62,7 @@ pub mod operations;
 mod pacing;
 mod procedure;
 pub mod raft;
+mod replicated_debug;
 pub mod ring;
 pub mod rsm;
 pub mod shardkv;

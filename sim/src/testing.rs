@@ -139,8 +139,11 @@ fn failure_text(suite: &Suite, seed: u64, scenario: &str, bug: Option<&str>) -> 
         bug: bug.map(String::from),
         disabled_checks: Vec::new(),
     };
-    let report =
-        execute_plan(&suite.system, &job.plan(std::slice::from_ref(suite)), Record::Everything);
+    let plan = job.plan(std::slice::from_ref(suite));
+    let mut report = execute_plan(&suite.system, &plan, Record::Everything);
+    crate::runner::compare_replicas(&plan, &mut report, |it| {
+        Some(execute_plan(&suite.system, &plan, it))
+    });
     match report.violation() {
         Some(violation) => {
             let found = Finding::Violation(Box::new(violation.clone()));

@@ -11,6 +11,7 @@ use super::store::expiry::Deadlines;
 use super::store::slot::Slot;
 use crate::engine::table::{AnyTable, Table};
 use crate::engine::types::TableId;
+use crate::replicated_debug::replicated_debug;
 use crate::rsm::bugs::bug;
 use crate::rsm::config::ServiceConfig;
 use crate::rsm::digest;
@@ -36,20 +37,7 @@ pub struct Kv {
     pub(super) last_removal: u64,
 }
 
-/// Shows only what is equal on all servers.
-impl std::fmt::Debug for Kv {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Kv { config: _, tuning: _, map, totals, clock, deadlines, changes, last_removal: _ } =
-            self;
-        f.debug_struct("Kv")
-            .field("map", map)
-            .field("totals", totals)
-            .field("clock", clock)
-            .field("deadlines", deadlines)
-            .field("changes", changes)
-            .finish()
-    }
-}
+replicated_debug!(Kv: map, totals, clock, deadlines, changes);
 
 impl Default for Kv {
     fn default() -> Kv {

@@ -91,10 +91,13 @@ impl<M: StateMachine> Replica<M> {
     }
 
     /// The state that a server would restore from the batch that this one has just taken.
-    pub(super) fn reopened(&self, batch: &Batch) -> Option<Replica<M>> {
-        let checkpoint =
-            Checkpoint { label: batch.label, head: batch.head.clone()?, view: self.view.clone() };
-        Replica::open(self.config, self.settings.clone(), &checkpoint).ok()
+    pub(super) fn reopened(&self, batch: &Batch) -> Result<Replica<M>, Malformed> {
+        let checkpoint = Checkpoint {
+            label: batch.label,
+            head: batch.head.clone().ok_or(Malformed)?,
+            view: self.view.clone(),
+        };
+        Replica::open(self.config, self.settings.clone(), &checkpoint)
     }
 
     /// The state before the first log entry.

@@ -19,6 +19,7 @@ use super::config::ServiceConfig;
 use super::digest;
 use super::machine::Malformed;
 use super::snapshot_codec as codec;
+use crate::replicated_debug::replicated_debug;
 use labrpc::Index;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -130,17 +131,7 @@ pub struct Sessions<R> {
     evicted: Vec<SessionId>,
 }
 
-/// Shows only what is equal on all servers.
-impl<R: fmt::Debug> fmt::Debug for Sessions<R> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Sessions { config: _, table, watermark, sum, evicted: _ } = self;
-        f.debug_struct("Sessions")
-            .field("table", table)
-            .field("watermark", watermark)
-            .field("sum", sum)
-            .finish()
-    }
-}
+replicated_debug!(Sessions<R>: table, watermark, sum);
 
 impl<R: Clone + Hash + Serialize + DeserializeOwned> Sessions<R> {
     pub fn new(config: ServiceConfig) -> Sessions<R> {

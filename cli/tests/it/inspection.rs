@@ -171,6 +171,28 @@ fn a_go_server_is_compared_with_its_state_before_a_restart() {
 }
 
 #[test]
+fn a_clerk_in_a_go_server_and_a_state_that_lags_are_no_difference() {
+    let Some(home) = copy_of(&Path::new(ROOT).join("adapters/go-labs/go-2024")) else { return };
+    let (home, server, replica) = (home.path(), "kvraft/server.go", "replica/replica.go");
+    let run = "run 4b-overwritten-requests --bug reply-by-index --no-save --go 'my store'";
+    edit(home, server, "\ttable   Table", "\ttable Table\nown *Clerk");
+    edit(
+        home,
+        server,
+        "KVServer{table: NewTable()}",
+        "KVServer{table: NewTable(), own: MakeClerk(servers)}",
+    );
+    let queue = "queue := make(chan []raftapi.ApplyMsg, 1000)
+        go func() { for message := range applyCh { queue <- []raftapi.ApplyMsg{message} } }()
+        go func() { for batch := range queue { message := batch[0]; time.Sleep(time.Millisecond)";
+    for loops in ["go func() {\n\t\tfor message := range applyCh {", queue] {
+        edit(home, replica, "go func() {\n\t\tfor message := range applyCh {", loops);
+        let report = expect(home, run, 1, &["VIOLATED linearizability"]);
+        assert!(!report.contains("The state at #"), "{report}");
+    }
+}
+
+#[test]
 fn a_stuck_rust_service_shows_its_handlers_and_its_clerk() {
     let home = tempfile::tempdir().unwrap();
     let run = "run 4b-one-partition --bug clerk-stays-with-silent-server --no-save";

@@ -11,6 +11,7 @@ use labrpc::inspection::{StateMark, StateOrigin};
 use labrpc::lock;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use std::cell::Cell;
 use std::fmt::Debug;
 use std::sync::{Arc, Mutex};
 use xxhash_rust::xxh3::xxh3_64;
@@ -135,8 +136,16 @@ impl<M: TypedStateMachine> Replicated<M> {
         let (shown, node) = (Arc::downgrade(&machine), env.node.clone());
         link.raft.on_inspection(move || _ = shown.upgrade().inspect(|it| show(&node, &*lock(it))));
         let (node, raft) = (env.node.clone(), link.raft.clone());
-        let rsm =
-            R::new(env, link, Box::new(EncodedMachine { machine: machine.clone(), node, raft }));
+        let rsm = R::new(
+            env,
+            link,
+            Box::new(EncodedMachine {
+                machine: machine.clone(),
+                node,
+                raft,
+                printed: Cell::new(0),
+            }),
+        );
         Replicated { rsm: Arc::new(rsm), machine }
     }
 
@@ -168,10 +177,16 @@ struct EncodedMachine<M> {
     machine: Arc<Mutex<M>>,
     node: labrpc::Env,
     raft: RaftNode,
+    /// The bytes of all states so far.
+    printed: Cell<usize>,
 }
 
+/// After printing this many bytes in one boot, a recorded run compares only a sample of states.
+const MOST_PRINTED: usize = 16 << 20;
+
 fn show(node: &labrpc::Env, machine: &impl TypedStateMachine) {
-    let name = std::any::type_name_of_val(machine).rsplit("::").next().unwrap_or_default();
+    let name = std::any::type_name_of_val(machine).split('<').next().unwrap_or_default();
+    let name = name.rsplit("::").next().unwrap_or(name);
     machine.state().inspect(|state| node.show_state(name, state));
 }
 
@@ -180,13 +195,18 @@ impl<M: TypedStateMachine> EncodedMachine<M> {
     fn mark(&self, input: &[u8], origin: StateOrigin) {
         let mark = || {
             let index = self.raft.index_of_last_taken(input)?.0;
-            let text = format!("{:?}", lock(&self.machine).state()?);
-            Some(StateMark {
-                node: self.node.id(),
-                index,
-                origin,
-                digest: Some(xxh3_64(text.as_bytes())),
-            })
+            let machine = lock(&self.machine);
+            let state = machine.state()?;
+            let is_affordable =
+                self.printed.get() < MOST_PRINTED || origin == StateOrigin::Snapshot;
+            let digest = is_affordable.then(|| {
+                let text = format!("{state:?}");
+                self.printed.set(self.printed.get() + text.len());
+                // Equal hash maps print their entries in different orders.
+                let pieces = text.split([',', '{', '}']).map(|it| xxh3_64(it.trim().as_bytes()));
+                pieces.fold(0, u64::wrapping_add)
+            });
+            Some(StateMark { node: self.node.id(), index, origin, digest })
         };
         if self.node.mark_state(mark) {
             show(&self.node, &*lock(&self.machine));

@@ -24,13 +24,17 @@ const OF_LOGS: [&str; 8] = [
 
 /// Words by which Rust and Go say that a statement could not be executed. Any other panic comes
 /// from an assertion, which has only noticed a mistake.
-const FAULTS: [&str; 12] = [
+const FAULTS: [&str; 16] = [
     "attempt to ",
     "::unwrap()`",
-    "index out of",
+    "ut of bounds",
     "out of range",
+    "slice index",
+    " index (is ",
+    "no entry found",
     "already borrowed",
     "mutably borrowed",
+    "char boundary",
     "runtime error",
     "nil map",
     "closed channel",
@@ -63,9 +67,10 @@ impl Excerpt {
             // The place in its message is that of a victim.
             return None;
         }
+        let first_line = violation.detail.lines().next().unwrap_or_default();
         if let Some(place) = first_place(&violation.detail) {
-            let is_deliberate = violation.check == "panic"
-                && !FAULTS.iter().any(|it| violation.detail.contains(it));
+            let is_deliberate =
+                violation.check == "panic" && !FAULTS.iter().any(|it| first_line.contains(it));
             return (!is_deliberate)
                 .then(|| Excerpt::at(place, "the first place in the message above".into()));
         }
@@ -77,10 +82,9 @@ impl Excerpt {
             return evidence.line.and_then(|(at, role)| of_event((at, &format!("{role} in"))));
         }
         // The step in which a check has noticed a wrong state has seldom caused it.
-        if timeline.difference.is_some() {
+        if crate::replicas::lesson(timeline).is_some() {
             return None;
         }
-        let first_line = violation.detail.lines().next().unwrap_or_default();
         let noted = |at: usize| match events[at].simulator_note() {
             Some(SimulatorNote::Tester(text))
                 if mentions(first_line, &timeline.lanes[events[at].lane].name) =>

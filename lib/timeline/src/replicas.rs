@@ -92,6 +92,7 @@ pub(crate) fn difference(timeline: &Timeline) -> Option<(String, Vec<String>)> {
     let name = |mark: StateMark| &*timeline.lanes[mark.node.slot()].name;
     let [later, first] = marks.map(|(event, mark)| {
         let how = match mark.origin {
+            StateOrigin::Log if mark.index == 0 => "at its start",
             StateOrigin::Log => "from the log",
             StateOrigin::NewSnapshot => "as its new snapshot has it",
             StateOrigin::Snapshot => "restored from a snapshot",

@@ -13,12 +13,6 @@ const COORDINATOR_FIELDS: usize = 6;
 const LASTING: [&str; 4] = ["durable", "disk", "clock", "cut"];
 
 impl Timeline {
-    /// The number of the event at which the run fails, or else of its last one.
-    pub fn final_event(&self) -> u64 {
-        let last = self.skipped + self.events.len() as u64;
-        self.violation.as_ref().map_or(last, |it| self.number(it.event))
-    }
-
     /// What the inspection of a failed run has found, as titles with their sentences.
     pub fn inspection(&self) -> Vec<(String, Vec<String>)> {
         let others = [

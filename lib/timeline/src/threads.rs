@@ -77,6 +77,10 @@ fn suspects(timeline: &Timeline) -> Vec<Vec<&Thread>> {
     // The holder of a lock can keep it through many short waits.
     let is_stuck =
         |it: &&Thread| it.held_lock.is_some() || it.idle.is_none_or(|idle| idle >= LONG_IDLE);
+    // A handler that polls is as stuck as one that sleeps.
+    let is_stuck = |it: &&Thread| {
+        is_stuck(it) || it.origin.is_none() && it.blockage == Blockage::Thread && is_named(it)
+    };
     let mut groups = groups(
         timeline.threads.iter().filter(|it| is_in_program(it)).filter(is_stuck),
         SHOWN_CALLS,
@@ -170,7 +174,9 @@ pub fn blocked(timeline: &Timeline) -> Vec<String> {
 
 /// The innermost calls of the task that has panicked. Go has them in its message.
 pub(crate) fn panic_stack(timeline: &Timeline) -> Vec<String> {
-    let thread = timeline.threads.iter().find(|it| it.activity == PANICS);
+    // A node finishes its step after another check has ended the run, and may panic then.
+    let is_cause = timeline.violation.as_ref().is_some_and(|it| it.check == "panic");
+    let thread = timeline.threads.iter().find(|it| is_cause && it.activity == PANICS);
     thread.iter().flat_map(|it| &it.stack).take(MOST_PLACES).map(call_text).collect()
 }
 

@@ -3,10 +3,9 @@
 //! To print a state could change the run. So a recorded run only notes the marks at which states
 //! must be equal, and each state that is compared comes from a replay that ends at its mark.
 
-use crate::{Record, RunReport, run_plan};
+use crate::{Record, RunReport};
 use labrpc::inspection::{Field, StateMark, StateOrigin};
 use sim_model::plan::Plan;
-use sim_model::system::System;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -19,15 +18,20 @@ const FEWEST_PAIRS: usize = 2;
 /// These failures name their own line, whatever the state is.
 const SELF_EVIDENT: [&str; 4] = ["data-race", "deadlock", "endless-loop", "not-written"];
 
-/// Adds the first difference that it finds to the recording of a failed run.
-pub(crate) fn compare_replicas(system: &System, plan: &Plan, report: &mut RunReport) {
+/// Adds the first difference that it finds to the recording of a failed run. `replay` repeats the
+/// run of this plan, and returns `None` if it hangs.
+pub fn compare_replicas(
+    plan: &Plan,
+    report: &mut RunReport,
+    replay: impl Fn(Record) -> Option<RunReport>,
+) {
     let cost_of_event = report.cost.div_f64(report.events.max(1) as f64);
     let check = report.violation().map(|it| it.check.clone());
     let needs_it = check.as_deref().is_some_and(|it| !SELF_EVIDENT.contains(&it));
     let Some(recording) = report.recording.as_mut().filter(|_| needs_it) else { return };
     let marks = &recording.marks;
     let state_at = |position: usize| {
-        let replay = run_plan(system, plan, Record::AtMark(position)).recording?;
+        let replay = replay(Record::AtMark(position))?.recording?;
         let (event, mark) = marks[position];
         // Code that is not deterministic may have stopped somewhere else.
         let shown =
@@ -58,7 +62,8 @@ pub(crate) fn compare_replicas(system: &System, plan: &Plan, report: &mut RunRep
 /// The positions of marks whose states may differ, each after that of the first mark with its group
 /// and index. With digests, this is the first difference. Without them, it is a sample: the first
 /// and the last state of each origin in each group. The first may have nothing to lose yet, and the
-/// last may be compared with a state that has lost the same.
+/// last may be compared with a state that has lost the same. The state at the start of a boot is a
+/// sample of its own.
 fn pairs(marks: impl Iterator<Item = (usize, Option<u32>, StateMark)>) -> Vec<[usize; 2]> {
     let mut firsts = BTreeMap::new();
     let mut samples = BTreeMap::new();
@@ -67,11 +72,11 @@ fn pairs(marks: impl Iterator<Item = (usize, Option<u32>, StateMark)>) -> Vec<[u
         let pair = [first, position];
         if mark.digest.zip(digest).is_some_and(|(one, other)| one != other) {
             return vec![pair];
-        } else if first != position && mark.digest.is_none() {
-            samples.entry((mark.origin, group)).or_insert([pair; 2])[1] = pair;
+        } else if first != position && mark.digest.and(digest).is_none() {
+            samples.entry((mark.origin, group, mark.index == 0)).or_insert([pair; 2])[1] = pair;
         }
     }
-    let ranked = samples.into_iter().flat_map(|((origin, _), [earliest, latest])| {
+    let ranked = samples.into_iter().flat_map(|((origin, ..), [earliest, latest])| {
         let earliest = Some(earliest).filter(|_| origin != StateOrigin::Log);
         earliest.into_iter().chain([latest]).map(move |pair| (Reverse(origin), pair))
     });

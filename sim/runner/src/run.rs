@@ -1,6 +1,5 @@
 //! Sets up the simulated world for a run, executes the run, and writes its report.
 
-use crate::comparison::compare_replicas;
 use crate::execution::{Notes, PlanRunner, Shared};
 use crate::monitor::{Monitor, RunLedger};
 use crate::protocols::protocol_of;
@@ -79,12 +78,8 @@ fn run_and_report(
     for check in omitted.iter().chain(disabled) {
         restricted.disabled_checks.push(check.to_string());
     }
-    let is_whole = record == Record::Everything && fork.is_none();
-    let mut report =
+    let report =
         report(plan, omitted, simulate(system.clone(), Arc::new(restricted), record, fork));
-    if is_whole {
-        compare_replicas(system, plan, &mut report);
-    }
     match system.wording() {
         Some(wording) => report.reworded(wording),
         None => report,

@@ -3,7 +3,7 @@
 use super::replay::event_number;
 use super::source::SourceArgs;
 use super::{OK, Usage, show, suggest};
-use crate::campaign::hang::run_or_report;
+use crate::campaign::hang::{run_or_report, run_with_timeout};
 use crate::campaign::layout::{format_count, joined, wrapped};
 use crate::plan::Plan;
 use crate::runner::{Record, RunReport};
@@ -91,7 +91,7 @@ pub(super) fn for_page(
     event: u64,
     timeout: Duration,
 ) -> Option<(u64, String)> {
-    let run = StoppedRun::of(&run_or_report(system, plan, Record::Inspected(event), timeout).ok()?);
+    let run = StoppedRun::of(&run_with_timeout(system, plan, Record::Inspected(event), timeout)?);
     Some((event, run.views(&run.lanes(None).ok()?, None).ok()?))
 }
 

@@ -146,7 +146,8 @@ impl FailureStore<'_> {
         let record =
             |plan: &Plan| run_watched(&suite.system, plan, Record::Everything, None, self.timeout);
         let plan = job.plan(self.suites);
-        let run = record(&plan);
+        let run = record(&plan)
+            .map(|it| campaign::hang::with_comparison(&suite.system, &plan, it, self.timeout));
         let mut style = self.style;
         let mut lines = Vec::new();
         // Unwritten code leaves nothing to debug.
@@ -294,7 +295,7 @@ impl FailureStore<'_> {
         // The page can travel without its directory, so its commands name the seed.
         let by_seed = RunCommands::of_job(&program(), &Job::of(plan)).for_page(&timeline);
         let inspected =
-            super::debug::for_page((&suite.system, plan), timeline.final_event(), self.timeout);
+            super::debug::for_page((&suite.system, plan), violation.event, self.timeout);
         let page = RunPage {
             commands: by_seed,
             inspected: Vec::from_iter(inspected),

@@ -26,7 +26,7 @@ pub struct ViewArgs {
     #[arg(long, value_name = "RUN")]
     against: Option<Option<String>>,
     /// Add the state, stacks and files of all nodes after this event, such as e4711, to the page.
-    /// You can repeat this option [default: the event at which the run fails or ends].
+    /// You can repeat this option. The page always has them for the event at which a run fails.
     #[arg(long, value_name = "EVENT", value_parser = super::replay::event_number)]
     at: Vec<u64>,
     /// Output format, either an HTML page or input for another tool.
@@ -87,13 +87,17 @@ pub fn view(suites: &[Suite], args: &ViewArgs) -> Result<u8, Usage> {
     let run = first.into_timeline(&mut code);
     let last = run.skipped + run.events.len() as u64;
     args.at.iter().try_for_each(|event| check_event(*event, last))?;
-    let events =
-        if args.at.is_empty() && code == OK { vec![run.final_event()] } else { args.at.clone() };
+    let failure = run.violation.as_ref().filter(|it| !it.is_stop()).map(|it| run.number(it.event));
     let inspect = |event| {
         let (system, plan, timeout) = replayed.as_ref()?;
         for_page((system, plan), event, *timeout)
     };
-    let inspected = events.into_iter().filter_map(inspect).collect();
+    let chosen = args.at.iter().map(|&event| {
+        inspect(event)
+            .ok_or_else(|| Usage(format!("no node shows anything at e{event}; try `debug`")))
+    });
+    let mut inspected = chosen.collect::<Result<Vec<_>, _>>()?;
+    inspected.extend(failure.filter(|it| !args.at.contains(it)).and_then(inspect));
     let against = second.map(|second| second.into_timeline(&mut code));
     let excerpt = if commands.is_some() { excerpt_of(&run) } else { Excerpt::of(&run) };
     let commands = commands.map_or(Vec::new(), |commands| commands.for_page(&run));

@@ -4,6 +4,7 @@
 //! it has installed a snapshot or received the shard from another group.
 
 use crate::kvraft::operation::page_limits;
+use crate::replicated_debug::replicated_debug;
 use crate::rsm::bugs::bug;
 use crate::rsm::digest;
 use crate::rsm::machine::Malformed;
@@ -70,16 +71,7 @@ fn borrowed(change: &KeyChange) -> ChangeRef<'_> {
     (change.revision, &change.key, change.version, kind)
 }
 
-/// Leaves out the encoded changes, which would be thousands of numbers.
-impl std::fmt::Debug for ChangeLog {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("ChangeLog")
-            .field("revision", &self.revision)
-            .field("kept", &self.kept.len())
-            .field("bytes", &self.bytes)
-            .finish()
-    }
-}
+replicated_debug!(ChangeLog: revision, bytes);
 
 impl ChangeLog {
     pub fn revision(&self) -> u64 {

@@ -157,8 +157,12 @@ impl<M: StateMachine> Driver<M> {
         let batch = self.env.run_long(|| self.replica.take_batch_reusing(term, spare.into()));
         let (node, origin) = (self.env.id(), StateOrigin::NewSnapshot);
         if self.env.mark_state(|| Some(StateMark { node, index: index.0, origin, digest: None })) {
-            let reopened = self.replica.reopened(&batch);
-            reopened.into_iter().for_each(|it| it.tuned(&self.env.tuning()).show(&self.env));
+            match self.replica.reopened(&batch) {
+                Ok(reopened) => reopened.tuned(&self.env.tuning()).show(&self.env),
+                Err(error) => ["machine", "sessions"]
+                    .into_iter()
+                    .for_each(|it| self.env.show_state(it, &error)),
+            }
         }
         checkpoints.storage.room.begin_checkpoint();
         checkpoints.committing = Some(checkpoints.storage.commit(&checkpoints.latest, batch));

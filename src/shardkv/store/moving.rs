@@ -6,6 +6,7 @@
 
 use super::digest_table::Digested;
 use crate::engine::stream::{Decoder, Encoder, Item};
+use crate::replicated_debug::replicated_debug;
 use crate::rsm::digest;
 use crate::rsm::machine::Malformed;
 use crate::rsm::snapshot_codec as codec;
@@ -23,7 +24,7 @@ use xxhash_rust::xxh3::xxh3_64;
 const MAX_SEARCH: u64 = 4 << 20;
 
 /// A copy of a shard that a group has lost. It never changes.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(crate) struct Frozen {
     /// The owner of the shard in the configuration in which this group lost it; `None` if that
     /// configuration gives the shard to no group. Later configurations do not change this field.
@@ -32,6 +33,8 @@ pub(crate) struct Frozen {
     /// Remembers where earlier pieces ended; not replicated state.
     encoder: RefCell<Option<Encoder>>,
 }
+
+replicated_debug!(Frozen: to, content);
 
 impl Frozen {
     pub fn new(to: Option<GroupId>, content: Shard) -> Frozen {
@@ -64,7 +67,7 @@ impl Digested<(ShardId, ConfigNum)> for Frozen {
 }
 
 /// A shard that a group is fetching.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(crate) struct Incoming {
     pub source: ShardSource,
     /// The number of bytes of the encoded shard that have arrived.
@@ -74,6 +77,8 @@ pub(crate) struct Incoming {
     /// `None` after bytes that do not decode.
     decoder: Option<Decoder>,
 }
+
+replicated_debug!(Incoming: source, received, content);
 
 impl Incoming {
     pub fn new(source: ShardSource) -> Incoming {

@@ -11,6 +11,7 @@
 //! Receipts move with their shard, like sessions.
 
 use crate::kvraft::operation::{KvCommand, KvReply};
+use crate::replicated_debug::replicated_debug;
 use crate::rsm::digest;
 use crate::rsm::machine::Malformed;
 use crate::rsm::snapshot_codec as codec;
@@ -43,7 +44,7 @@ struct Receipt {
 }
 
 /// The receipts of a shard.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Default)]
 pub struct Receipts {
     table: BTreeMap<ReceiptId, Receipt>,
     /// The ids in the table, oldest first.
@@ -52,6 +53,8 @@ pub struct Receipts {
     sum: u64,
     pub(crate) tuning: Tuning,
 }
+
+replicated_debug!(Receipts: table, order, sum);
 
 impl Receipts {
     pub(crate) fn check_gauge(&self, tuning: &Tuning) {

@@ -4,6 +4,7 @@
 //! committed, and visible in other shards.
 
 use super::message::{Part, TxnId, TxnPlan};
+use crate::replicated_debug::replicated_debug;
 use crate::rsm::digest;
 use crate::rsm::machine::Malformed;
 use crate::rsm::snapshot_codec as codec;
@@ -26,7 +27,7 @@ pub(crate) enum Stage {
     Fence(LogPosition),
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Record {
     pub plan: TxnPlan,
     pub stage: Stage,
@@ -36,6 +37,8 @@ pub(crate) struct Record {
     #[serde(skip)]
     digest: u64,
 }
+
+replicated_debug!(Record: plan, stage);
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Locks {

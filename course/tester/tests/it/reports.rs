@@ -5,7 +5,7 @@ use shardlab_labs::kv::{KvClerk, PutError, Version};
 use shardlab_labs::rsm::RaftLink;
 use shardlab_labs::shard::{ConfigNum, GroupCall, GroupClerk, ShardGroup};
 use shardlab_labs::{Bytes, Env, NodeId, Submission};
-use sim::runner::Record;
+use sim::runner::{Record, compare_replicas};
 use sim::testing::execute_plan;
 use sim::timeline::{Excerpt, key_sentence};
 use sim::timeline::{Timeline, story};
@@ -15,8 +15,10 @@ fn first_failure(submission: Submission, scenario: &str, bug: &str) -> Timeline 
     let (suite, scenario) =
         suites.iter().find_map(|it| Some((it, it.scenario(scenario)?))).unwrap();
     let plans = (0..10).map(|seed| suite.plan(scenario, seed, Some(bug)));
-    let mut runs = plans.map(|plan| execute_plan(&suite.system, &plan, Record::Everything));
-    runs.find(|run| run.violation().is_some()).expect(bug).timeline()
+    let mut runs = plans.map(|plan| (execute_plan(&suite.system, &plan, Record::Everything), plan));
+    let (mut run, plan) = runs.find(|(run, _)| run.violation().is_some()).expect(bug);
+    compare_replicas(&plan, &mut run, |record| Some(execute_plan(&suite.system, &plan, record)));
+    run.timeline()
 }
 
 fn key_events(timeline: &Timeline) -> Vec<String> {

@@ -65,8 +65,8 @@ pub(super) fn threads(timeline: &Timeline, violation: &FailedCheck) -> Option<Ve
 fn effects_of(timeline: &Timeline, answers: impl Iterator<Item = usize>) -> Vec<usize> {
     let events = &timeline.events;
     let line_of = |at: usize| {
-        let is_write =
-            events[at].text.starts_with("sets ") && !events[at].text.starts_with("sets Raft.");
+        let field = events[at].text.strip_prefix("sets ");
+        let is_write = field.is_some_and(|it| !it.starts_with("Raft.") && !it.starts_with("RSM."));
         events[at].source.as_deref().filter(|_| is_write)
     };
     let mut counts = BTreeMap::<&str, usize>::new();

@@ -38,6 +38,8 @@ type field struct {
 	// The last site that has written to it, and the number of that write.
 	lastSite  Site
 	lastWrite uint64
+	// Whether a goroutine other than the applier has written to it.
+	hasOtherWriter bool
 }
 
 type sliceHeader struct {
@@ -135,7 +137,7 @@ func (f *field) content(at unsafe.Pointer) (unsafe.Pointer, uintptr) {
 	return nil, 0
 }
 
-func noteFieldWrite(from, end uint32, site Site) {
+func noteFieldWrite(g *goroutine, from, end uint32, site Site) {
 	hasWrites = true
 	overlaps := func(start unsafe.Pointer, size uintptr) bool {
 		return uintptr(start) < uintptr(end) && uintptr(from) < uintptr(start)+size
@@ -146,6 +148,7 @@ func noteFieldWrite(from, end uint32, site Site) {
 		if at != nil && (overlaps(at, f.size) || overlaps(f.content(at))) || overlaps(unsafe.Pointer(f.base), 8) {
 			writes++
 			f.site, f.lastSite, f.lastWrite = site, site, writes
+			f.hasOtherWriter, hasApplied = f.hasOtherWriter || g != applier, hasApplied || g == applier
 		}
 	}
 }

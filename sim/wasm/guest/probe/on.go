@@ -39,7 +39,7 @@ func goroutineID() uint64 { return runtime.ProbeID() }
 func defineSite(site uint32, text unsafe.Pointer, length uint32)
 
 //go:wasmimport shardlab race
-func reportRace(site, writes, earlierSite, hasWritten, holdsLock uint32)
+func reportRace(site, writes, earlierSite, hasWritten, isEarlierSuspect uint32)
 
 //go:wasmimport shardlab delay
 func askForDelay(lock uint32) (nanoseconds int64)

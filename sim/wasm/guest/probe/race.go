@@ -69,13 +69,17 @@ const (
 )
 
 type pastAccess struct {
-	time     uint32
-	site     Site
+	time uint32
+	site Site
+	// With the bit underLock.
 	chain    uint8
 	bytes    uint8
 	writes   bool
 	isAtomic bool
 }
+
+// A further field would make each history a third larger.
+const underLock = 0x80
 
 // wordHistory has the latest accesses to 8 bytes of memory.
 type wordHistory struct {
@@ -106,6 +110,9 @@ func access(pointer unsafe.Pointer, size uintptr, site Site, how use) {
 		g.tick()
 	}
 	now := pastAccess{time: g.clock[g.chain], site: site, chain: g.chain, writes: writes, isAtomic: isAtomic}
+	if g.locks > 0 {
+		now.chain |= underLock
+	}
 	end := from + uint32(min(size, longestAccess))
 	for at := from; at < end; at = at&^7 + 8 {
 		word := at / 8
@@ -124,6 +131,13 @@ func access(pointer unsafe.Pointer, size uintptr, site Site, how use) {
 	leave()
 }
 
+// isMoreSuspect tells which of two accesses in a race is the likelier mistake. A write under a read
+// lock counts as locked, so the write is the suspect if both are.
+func (a *pastAccess) isMoreSuspect(other *pastAccess) bool {
+	isLocked, isOtherLocked := a.chain&underLock != 0, other.chain&underLock != 0
+	return isOtherLocked && (!isLocked || a.writes && !other.writes)
+}
+
 func (history *wordHistory) add(g *goroutine, now *pastAccess) {
 	var replaced *pastAccess
 	oldest := &history.past[0]
@@ -133,7 +147,7 @@ func (history *wordHistory) add(g *goroutine, now *pastAccess) {
 		conflicts := (past.writes || now.writes) && !(past.isAtomic && now.isAtomic)
 		if !isOrdered && past.bytes&now.bytes != 0 && conflicts && !hasRace {
 			hasRace = true
-			reportRace(now.site.Number(), flag(now.writes), past.site.Number(), flag(past.writes), flag(g.locks > 0))
+			reportRace(now.site.Number(), flag(now.writes), past.site.Number(), flag(past.writes), flag(past.isMoreSuspect(now)))
 		}
 		// Whatever would race with such an access also races with the new one.
 		if isOrdered && past.bytes&^now.bytes == 0 && (now.writes || !past.writes) && (past.isAtomic || !now.isAtomic) {
@@ -152,7 +166,7 @@ func (g *goroutine) noteWrite(from, end uint32, site Site) {
 	if from-g.replyFrom < g.replySize {
 		g.replySite = site
 	}
-	noteFieldWrite(from, end, site)
+	noteFieldWrite(g, from, end, site)
 	for _, w := range delayed {
 		w.noteWrite(g, from/8, (end-1)/8, site)
 	}

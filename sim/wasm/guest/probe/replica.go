@@ -5,7 +5,9 @@ package probe
 // Marks the points at which the servers of a group must have equal states.
 
 import (
+	"path"
 	"reflect"
+	"slices"
 	"strings"
 )
 
@@ -23,12 +25,18 @@ var (
 	// The line that takes the messages of Raft. Another line would get them late.
 	taker    Site
 	hasRelay bool
+	// The goroutine that takes them, how many commands it has got, and whether it has changed a field.
+	applier    *goroutine
+	commands   int
+	hasApplied bool
 	// The highest index that the service has got.
 	lastTaken int
 )
 
 // Taking is called when a service has got a message from Raft, and has yet to apply it.
 func Taking(isCommand bool, index int, site Site) {
+	applier, _, _ = enter(nil)
+	leave()
 	hasRelay, taker = hasRelay || taker != 0 && taker != site, site
 	HasNewSnapshot = HasNewSnapshot || !isCommand
 	if !isCommand || hasRelay || index <= lastTaken {
@@ -40,29 +48,39 @@ func Taking(isCommand bool, index int, site Site) {
 	} else if HasNewSnapshot {
 		origin = fromSnapshot
 	}
-	lastTaken, HasNewSnapshot = index, false
+	lastTaken, HasNewSnapshot, commands = index, false, commands+1
 	if markState(uint64(index-1), origin) == 1 {
 		isAtMark = true
-		showFields()
+		// Otherwise the commands may be waiting for another goroutine.
+		if hasApplied || commands == 1 {
+			showFields()
+		}
 	}
 }
 
 // isReplicated guesses whether a field of a server is a part of its state machine. A single number
-// is more often a server's own, and so is anything that has a channel.
-func isReplicated(owner, of reflect.Type) bool {
-	return !strings.HasPrefix(owner.Name(), "Raft") && owner.Name() != "RSM" && !isPlain(of) && !hasChannel(of, 4)
+// is more often a server's own. If any goroutine but the applier writes to a field, it is either
+// not replicated, or not known to be up to date.
+func isReplicated(owner reflect.Type, of reflect.Type, name string) bool {
+	isOfService := !strings.HasPrefix(owner.Name(), "Raft") && owner.Name() != "RSM"
+	isShared := func(it field) bool { return it.hasOtherWriter && it.isPartOf(name) }
+	return isOfService && !isPlain(of) && !isLocal(of, 5) && !slices.ContainsFunc(fields, isShared)
 }
 
-func hasChannel(of reflect.Type, depth int) bool {
+// isLocal tells whether a type leads to a channel, or to the network as a clerk does.
+func isLocal(of reflect.Type, depth int) bool {
+	if name := path.Base(of.PkgPath()); name == "labrpc" || name == "tester1" || of.Kind() == reflect.Chan {
+		return true
+	}
 	switch of.Kind() {
 	case reflect.Array, reflect.Map, reflect.Pointer, reflect.Slice:
-		return depth > 0 && hasChannel(of.Elem(), depth-1)
+		return depth > 0 && isLocal(of.Elem(), depth-1)
 	case reflect.Struct:
 		for i := 0; i < of.NumField(); i++ {
-			if depth > 0 && hasChannel(of.Field(i).Type, depth-1) {
+			if depth > 0 && isLocal(of.Field(i).Type, depth-1) {
 				return true
 			}
 		}
 	}
-	return of.Kind() == reflect.Chan
+	return false
 }

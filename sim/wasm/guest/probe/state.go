@@ -37,14 +37,14 @@ func showFields() {
 		of := root.Elem().Type()
 		module, _, _ := strings.Cut(of.PkgPath(), "/")
 		for i := 0; i < of.NumField(); i++ {
-			if !isShown(of.Field(i).Type) || isAtMark && !isReplicated(of, of.Field(i).Type) {
+			name := of.Name() + "." + of.Field(i).Name
+			if !isShown(of.Field(i).Type) || isAtMark && !isReplicated(of, of.Field(i).Type, name) {
 				continue
 			}
 			printer := statePrinter{module: module, seen: map[unsafe.Pointer]bool{}}
 			for _, it := range roots {
 				printer.seen[it.UnsafePointer()] = true
 			}
-			name := of.Name() + "." + of.Field(i).Name
 			text := name + "\t" + printer.text(fieldOf(root.Elem(), i))
 			reportState(lastWriter(name).Number(), unsafe.Pointer(unsafe.StringData(text)), uint32(len(text)))
 		}
@@ -56,12 +56,16 @@ func isShown(of reflect.Type) bool {
 	return of.Kind() != reflect.Func && pointee(of).PkgPath() != "sync"
 }
 
+func (f field) isPartOf(name string) bool {
+	rest, isPart := strings.CutPrefix(f.name, name)
+	return isPart && (rest == "" || rest[0] == '.' || rest[0] == '[')
+}
+
 // lastWriter is the last site that has assigned this field or one of its followed parts.
 func lastWriter(name string) Site {
 	var last field
 	for _, it := range fields {
-		rest, isPart := strings.CutPrefix(it.name, name)
-		if isPart && (rest == "" || rest[0] == '.' || rest[0] == '[') && it.lastWrite > last.lastWrite {
+		if it.isPartOf(name) && it.lastWrite > last.lastWrite {
 			last = it
 		}
 	}

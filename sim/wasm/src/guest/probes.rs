@@ -103,7 +103,7 @@ impl GuestProbes {
         name: &str,
         (number, writes): (u32, bool),
         (earlier, has_written): (u32, bool),
-        holds_lock: bool,
+        is_earlier_suspect: bool,
     ) {
         let Some((site, earlier)) = self.site(number).zip(self.site(earlier)) else { return };
         let access = |site: &Site, verbs: [&str; 4], writes: bool| match &*site.variable {
@@ -117,7 +117,7 @@ impl GuestProbes {
             format!("has {} ({})", access(&earlier, before, has_written), earlier.line),
         ];
         // A report points at the first place, which should be the one that lacks the lock.
-        if holds_lock {
+        if is_earlier_suspect {
             both = [both[1].clone(), format!("{} with a lock held", both[0])];
         }
         let [first, second] = both;
@@ -180,10 +180,10 @@ pub(super) fn define(linker: &mut Linker<GuestHost>) -> Result<()> {
         },
     )?;
     let race =
-        |guest: Guest<'_>, site: u32, writes: u32, earlier: u32, has_written: u32, locks: u32| {
+        |guest: Guest<'_>, site: u32, writes: u32, earlier: u32, has_written: u32, order: u32| {
             let GuestHost { probes, name, .. } = guest.data();
             probes.iter().for_each(|it| {
-                it.race(name, (site, writes == 1), (earlier, has_written == 1), locks == 1)
+                it.race(name, (site, writes == 1), (earlier, has_written == 1), order == 1)
             });
         };
     linker.func_wrap(OWN, "race", race)?;

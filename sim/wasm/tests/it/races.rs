@@ -91,6 +91,8 @@ fn exactly_the_racy_cases_have_a_race_with_both_lines() {
          has written `s.term` (races/main.go:{line})"
     );
     assert_eq!(run(&module, "racy-field")[0], race);
+    let race = &run(&module, "racy-write-under-read-lock")[0];
+    assert!(race.contains("a goroutine writes"), "{race}");
     let race = &run(&module, "racy-before-lock")[0];
     assert!(race.contains("a goroutine has read") && race.ends_with("with a lock held"), "{race}");
 }

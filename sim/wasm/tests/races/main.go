@@ -66,6 +66,9 @@ var cases = map[string]func(s *server){
 		write := locked(s.rw.RLocker(), func() { s.term++ })
 		inTurn(write, write)
 	},
+	"racy-write-under-read-lock": func(s *server) {
+		inTurn(locked(s.rw.RLocker(), func() { use(s.term) }), locked(s.rw.RLocker(), func() { s.term = 1 }))
+	},
 	"racy-two-locks": func(s *server) {
 		inTurn(locked(s, func() { s.term++ }), locked(&s.rw, func() { s.term++ }))
 	},
