@@ -1,5 +1,6 @@
 //! A runtime of tokio, which one task of the simulator steps. Knows nothing of clients or checks.
 
+use crate::live_tasks::LiveTasks;
 use crate::logs;
 use crate::machine::{BootMachine, MACHINE, ServiceHost};
 use crate::os::{self, NodeOs};
@@ -48,8 +49,8 @@ impl BootRuntime {
                      `sim_tokio::task`, `sim_tokio::fs` or `sim_tokio::net`"
                 )
             });
-        let os = NodeOs::new(&machine);
-        let mut driver = RuntimeDriver { runtime: None, machine: machine.clone(), os };
+        let (os, tasks) = (NodeOs::new(&machine), LiveTasks::of(env, &mut builder));
+        let mut driver = RuntimeDriver { runtime: None, machine: machine.clone(), os, tasks };
         let runtime = driver.enter(|| match &driver.os {
             Some(os) => os.build_runtime(&mut builder).map(|it| NodeRuntime::OnDemand(it.into())),
             None => builder.start_paused(true).build().map(NodeRuntime::Ticking),
@@ -112,6 +113,7 @@ struct RuntimeDriver {
     machine: Arc<BootMachine>,
     /// `None` if the runtime is stepped in ticks.
     os: Option<NodeOs>,
+    tasks: LiveTasks,
 }
 
 impl RuntimeDriver {
@@ -128,9 +130,10 @@ impl RuntimeDriver {
         poll_fn(move |context| {
             // A step of the runtime would not show where its tasks wait.
             if labrpc::sim::is_inspected() {
+                self.tasks.show(&self.machine.env);
                 return Poll::Pending;
             }
-            let RuntimeDriver { runtime, machine, os } = &self;
+            let RuntimeDriver { runtime, machine, os, .. } = &self;
             let runtime = runtime.as_ref().expect("only the drop takes it");
             loop {
                 let now = machine.env.now();

@@ -27,6 +27,7 @@ mod checks;
 mod client;
 mod counts;
 pub mod fs;
+mod live_tasks;
 mod logs;
 mod machine;
 pub mod net;

@@ -129,7 +129,13 @@ fn awaited(timeline: &Timeline) -> Vec<Vec<&Thread>> {
     let mut threads = Vec::from_iter(all().filter(|it| it.origin.is_none() && is_in_program(it)));
     if threads.is_empty() {
         let claim = violation.detail.lines().next().unwrap_or_default();
-        threads.extend(all().filter(|it| mentions(claim, node_name(timeline, it))));
+        // Without a stack, as in tokio, a handler cannot be told from a loop in the background.
+        let may_be_called = |it: &Thread| {
+            it.origin.is_some() && it.stack.is_empty() && it.blockage == Blockage::Thread
+        };
+        threads.extend(
+            all().filter(|it| mentions(claim, node_name(timeline, it)) || may_be_called(it)),
+        );
     }
     let mut groups = groups(threads.into_iter(), SHOWN_CALLS);
     groups.sort_by_key(|group| {

@@ -107,6 +107,27 @@ fn a_client_that_is_never_replaced_may_be_slow_but_must_return() {
     assert_has(&waiting(1_000_000), "`Wait` has not returned for ");
 }
 
+#[test]
+fn a_timeout_lists_the_tasks_of_the_service_that_still_wait() {
+    let line = line!() + 3;
+    let serve = async |_| {
+        tokio::spawn(sleep(1));
+        tokio::spawn(std::future::pending::<()>());
+        std::future::pending().await
+    };
+    let service = TokioService::new("stuck", serve, async |_| Ok(())).faults(&[]);
+    let suite = service
+        .operation("Wait", |(), _, _| std::future::pending())
+        .never_replace_clients()
+        .suite();
+    let plan = suite.plan(suite.scenario("no-faults").unwrap(), 0, None);
+    let report = sim::testing::execute_plan(&suite.system, &plan, sim::runner::Record::Everything);
+    let blocked = sim::timeline::threads::blocked(&report.timeline()).join("\n");
+    assert_has(&blocked, &format!("tests/it/clients.rs:{line} waits ("));
+    assert_has(&blocked, "idle for ");
+    assert_eq!(blocked.matches("clients.rs").count(), 1, "{blocked}");
+}
+
 /// A store that all clients of one run share. `put` may change a value, and decides the result.
 fn store(
     put: fn(&mut String) -> ServiceResult,
