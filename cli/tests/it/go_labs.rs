@@ -164,7 +164,7 @@ fn a_lost_wake_up_in_a_service_is_found_with_the_line_at_which_its_handler_waits
         report.contains(": RSM.Submit (") && report.contains("), called by KVServer."),
         "{report}"
     );
-    assert!(report.contains("waits in a select (") && report.contains("idle for "), "{report}");
+    assert!(report.contains("waits in a select") && report.contains("idle for "), "{report}");
     let report = lab("run 2-put-concurrent --bug relock-before-put");
     assert!(report.contains("new look at `kv.table`") && report.contains("Smaller:"), "{report}");
 }

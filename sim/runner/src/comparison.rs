@@ -77,7 +77,7 @@ fn pairs(marks: impl Iterator<Item = (usize, Option<u32>, StateMark)>) -> Vec<[u
         }
     }
     let ranked = samples.into_iter().flat_map(|((origin, ..), [earliest, latest])| {
-        let earliest = Some(earliest).filter(|_| origin != StateOrigin::Log);
+        let earliest = (origin != StateOrigin::Log).then_some(earliest);
         earliest.into_iter().chain([latest]).map(move |pair| (Reverse(origin), pair))
     });
     BTreeSet::from_iter(ranked).into_iter().map(|it| it.1).collect()
