@@ -117,6 +117,8 @@ fn a_mistake_of_a_state_machine_is_not_blamed_on_raft_or_on_the_server() {
     let run = "replay shard-write-behind-a-configuration --bug serve-after-handoff";
     let report = expect(home.path(), run, 1, &["reply-matches-log", "FROZEN", "handoff.rs:"]);
     assert!(!report.contains("--> src/raft") && !report.contains("--> src/rsm"), "{report}");
+    let run = "run kv-many-small-snapshots --bug dedup-not-in-snapshot --no-save";
+    assert!(!expect(home.path(), run, 1, &["snapshot-matches-log"]).contains("-->"));
 }
 
 #[test]

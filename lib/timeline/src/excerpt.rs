@@ -22,26 +22,8 @@ const OF_LOGS: [&str; 8] = [
     "slot-order",
 ];
 
-/// Words by which Rust and Go say that a statement could not be executed. Any other panic comes
-/// from an assertion, which has only noticed a mistake.
-const FAULTS: [&str; 16] = [
-    "attempt to ",
-    "::unwrap()`",
-    "ut of bounds",
-    "out of range",
-    "slice index",
-    " index (is ",
-    "no entry found",
-    "already borrowed",
-    "mutably borrowed",
-    "char boundary",
-    "runtime error",
-    "nil map",
-    "closed channel",
-    "nil channel",
-    "interface conversion",
-    "sync: ",
-];
+/// These fail where a wrong value is used or stored, which can be long after it has gone wrong.
+const OF_VALUES: [&str; 3] = ["panic", "snapshot-matches-log", "state-digest"];
 
 /// A line of source, and the event that it belongs to.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -63,16 +45,12 @@ impl Excerpt {
         let events = &timeline.events;
         if let Some((place, role)) = stuck_line(timeline) {
             return Some(Excerpt::at(split(place)?, role.into()));
-        } else if violation.check == "deadlock" {
-            // The place in its message is that of a victim.
+        } else if violation.check == "deadlock" || OF_VALUES.contains(&&*violation.check) {
+            // The place in the message of a deadlock is that of a victim.
             return None;
         }
-        let first_line = violation.detail.lines().next().unwrap_or_default();
         if let Some(place) = first_place(&violation.detail) {
-            let is_deliberate =
-                violation.check == "panic" && !FAULTS.iter().any(|it| first_line.contains(it));
-            return (!is_deliberate)
-                .then(|| Excerpt::at(place, "the first place in the message above".into()));
+            return Some(Excerpt::at(place, "the first place in the message above".into()));
         }
         let of_event = |(at, role): (usize, &str)| {
             let place = split(events[at].source.as_deref()?).filter(|it| !is_foreign(it.0))?;
@@ -85,6 +63,7 @@ impl Excerpt {
         if crate::replicas::lesson(timeline).is_some() {
             return None;
         }
+        let first_line = violation.detail.lines().next().unwrap_or_default();
         let noted = |at: usize| match events[at].simulator_note() {
             Some(SimulatorNote::Tester(text))
                 if mentions(first_line, &timeline.lanes[events[at].lane].name) =>

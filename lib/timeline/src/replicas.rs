@@ -94,7 +94,7 @@ pub(crate) fn difference(timeline: &Timeline) -> Option<(String, Vec<String>)> {
         let how = match mark.origin {
             StateOrigin::Log if mark.index == 0 => "at its start",
             StateOrigin::Log => "from the log",
-            StateOrigin::NewSnapshot => "as its new snapshot has it",
+            StateOrigin::NewSnapshot => "as its new snapshot restores it",
             StateOrigin::Snapshot => "restored from a snapshot",
             StateOrigin::Gap => "which has not got this entry from Raft",
         };
@@ -106,7 +106,7 @@ pub(crate) fn difference(timeline: &Timeline) -> Option<(String, Vec<String>)> {
             let value = field.values[nth].as_deref().unwrap_or("missing");
             let (event, mark) = marks[nth];
             let side = match (marks[0].1.origin, nth) {
-                (StateOrigin::NewSnapshot, 0) => "in the snapshot".into(),
+                (StateOrigin::NewSnapshot, 0) => "after a restore".into(),
                 _ if marks[0].1.node == marks[1].1.node
                     && marks[0].1.origin != StateOrigin::NewSnapshot =>
                 {

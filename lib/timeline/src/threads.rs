@@ -149,11 +149,15 @@ fn awaited(timeline: &Timeline) -> Vec<Vec<&Thread>> {
 /// A sentence for each place at which threads may be stuck when the run fails.
 pub fn blocked(timeline: &Timeline) -> Vec<String> {
     let groups = suspects(timeline);
-    // One of the threads that only queue up for a lock stands for the others.
+    // One of the threads that only queue up for a lock stands for the others. So does one of the
+    // holders that wait at the same place, whoever has called them.
     let mut locks = BTreeSet::new();
     let is_new = |group: &&Vec<&Thread>| match (&group[0].held_lock, &group[0].wanted_lock) {
-        (None, Some(lock)) => locks.insert(lock.clone()),
-        _ => true,
+        (None, None) => true,
+        (held, wanted) => {
+            let place = held.as_ref().and(place_of(group[0])).map(String::from);
+            locks.insert((place, held.clone(), wanted.clone()))
+        }
     };
     let mut shown = Vec::from_iter(groups.iter().filter(is_new).take(MOST_PLACES));
     let more = (groups.len() > shown.len()).then(|| "`debug` shows further places.".to_owned());
@@ -175,7 +179,31 @@ pub fn blocked(timeline: &Timeline) -> Vec<String> {
         let comma = if callers.is_empty() { "" } else { "," };
         format!("{nodes}: {innermost}{callers}{comma} {}", activity(group))
     };
-    shown.into_iter().map(sentence).chain(more).collect()
+    let is_inspected = timeline.threads.iter().any(|it| it.activity != PANICS);
+    let nothing = (shown.is_empty() && is_inspected && timeline.violation.is_some())
+        .then(|| "Nothing has waited long for a lock, a channel or a reply.".to_owned());
+    let missing = groups.is_empty().then(|| missing_thread(timeline)).flatten();
+    missing.into_iter().chain(shown.into_iter().map(sentence)).chain(more).chain(nothing).collect()
+}
+
+/// A loop that has ended waits nowhere. It shows only in contrast to another server of the group.
+fn missing_thread(timeline: &Timeline) -> Option<String> {
+    let claim = timeline.violation.as_ref()?.detail.lines().next()?;
+    let lane_of = |it: &Thread| &timeline.lanes[it.node.slot()];
+    let servers = || timeline.threads.iter().filter(|it| !lane_of(it).client);
+    let late = servers().find(|it| mentions(claim, &lane_of(it).name))?;
+    let other = servers().find(|it| {
+        let is_missing = servers().all(|own| own.node != late.node || own.origin != it.origin);
+        // A thread that has just run may be one of the many that come and go.
+        let is_lasting = it.idle.is_some_and(|idle| idle >= LONG_IDLE);
+        it.origin.is_some() && lane_of(it).group == lane_of(late).group && is_lasting && is_missing
+    })?;
+    let [name, other_name] = [late, other].map(|it| &lane_of(it).name);
+    Some(format!(
+        "{name} has no {} from {}, but {other_name} has",
+        other.noun,
+        other.origin.as_ref()?
+    ))
 }
 
 /// The innermost calls of the task that has panicked. Go has them in its message.
@@ -294,6 +322,25 @@ mod tests {
         assert_eq!(
             blocked(&failed("progress", &[retrying])),
             ["S1: f (a.go:2), called by get, waits"]
+        );
+    }
+
+    #[test]
+    fn a_loop_that_has_ended_is_named_and_so_is_the_lack_of_any_wait() {
+        let mut timeline = failed("progress", &[thread(2, Blockage::Outside, [None; 2])]);
+        timeline.lanes.push(NodeLane { name: "S2".into(), ..NodeLane::default() });
+        let (origin, idle) = (Some("a.go:7".into()), Some(LONG_IDLE));
+        timeline.threads.push(Thread {
+            node: NodeId(2),
+            origin,
+            idle,
+            ..thread(8, Blockage::Thread, [None; 2])
+        });
+        assert_eq!(blocked(&timeline)[0], "S1 has no goroutine from a.go:7, but S2 has");
+        timeline.threads.remove(0);
+        assert_eq!(
+            blocked(&timeline),
+            ["Nothing has waited long for a lock, a channel or a reply."]
         );
     }
 

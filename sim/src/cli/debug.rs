@@ -164,7 +164,11 @@ impl StoppedRun {
         let width = rows.iter().map(|it| it.0.chars().count()).max().unwrap_or(0).min(30);
         let lines = rows.into_iter().flat_map(|(name, value, origin)| {
             let origin = origin.map_or(String::new(), |it| format!("  [{it}]"));
-            wrapped(&format!("  {name:width$}  "), width + 4, &format!("{value}{origin}"))
+            wrapped(
+                &format!("  {name:width$}  "),
+                width + 4,
+                &format!("{}{origin}", with_short_texts(value)),
+            )
         });
         lines.collect()
     }
@@ -214,6 +218,22 @@ impl StoppedRun {
     }
 }
 
+/// Shortens the long texts between quotes, which would hide the rest of a state.
+fn with_short_texts(value: &str) -> String {
+    const SHOWN: usize = 60;
+    let shorten = |(nth, part): (usize, &str)| match part.char_indices().nth(SHOWN) {
+        Some((end, _)) if nth % 2 == 1 => format!("{}...", &part[..end]),
+        _ => part.to_owned(),
+    };
+    let mut is_escaped = false;
+    let is_quote = move |letter| {
+        let is_quote = letter == '"' && !is_escaped;
+        is_escaped = letter == '\\' && !is_escaped;
+        is_quote
+    };
+    Vec::from_iter(value.split(is_quote).enumerate().map(shorten)).join("\"")
+}
+
 /// Returns the number of files.
 fn copy_files(disk: Option<DiskView<'_>>, to: &Path) -> std::io::Result<usize> {
     std::fs::create_dir_all(to)?;
@@ -229,4 +249,11 @@ fn copy_files(disk: Option<DiskView<'_>>, to: &Path) -> std::io::Result<usize> {
         }
     }
     Ok(disk.files().filter(|name| !is_directory(name)).count())
+}
+
+#[test]
+fn only_long_texts_are_shortened() {
+    let (text, list) = ("é".repeat(70), "1, ".repeat(30));
+    let shown = with_short_texts(&format!(r#"{{"a\"b": "{text}", c: [{list}]}}"#));
+    assert_eq!(shown, format!(r#"{{"a\"b": "{}...", c: [{list}]}}"#, "é".repeat(60)));
 }

@@ -123,7 +123,13 @@ fn key_events(timeline: &Timeline, needed: Option<FaultCounts>, other: usize) ->
     let shown = story.within(|events| lines(events).len() < room);
     let number = timeline.number(end);
     let seconds = timeline.events[end].time as f64 / 1e9;
-    let title = format!("  Key events (the run ends at e{number}, after {seconds:.3} s):");
+    // A history is checked only after the whole run.
+    let verb = if timeline.events.last().is_some_and(|it| it.time > timeline.events[end].time) {
+        "fails"
+    } else {
+        "ends"
+    };
+    let title = format!("  Key events (the run {verb} at e{number}, after {seconds:.3} s):");
     let omitted = story.omitted(&shown).map(|it| wrapped("    Not shown: ", 8, &it));
     [vec![title], lines(&shown), omitted.unwrap_or_default()].concat()
 }

@@ -232,7 +232,15 @@ fn remarks(timeline: &Timeline, violation: &FailedCheck) -> Vec<Vec<usize>> {
         let is_close = it.lane == last.lane && last.time.saturating_sub(it.time) <= RACE_WINDOW;
         is_close && matches!(it.simulator_note(), Some(SimulatorNote::Scheduler(_)))
     }));
-    let delays = latest(2, &|it| it.kind == EventKind::Note && it.text.starts_with(DELAYED));
+    // A service reads Raft's fields only through `GetState` and `Start`, whose results may age.
+    let is_in_raft = |text: &str| {
+        text.contains("raft1/") && !text.contains("kvraft1/") || text.contains("/raft/")
+    };
+    let is_foreign_field =
+        |it: &TimelineEvent| is_in_raft(&it.text) && !it.source.as_deref().is_some_and(is_in_raft);
+    let delays = latest(2, &|it| {
+        it.kind == EventKind::Note && it.text.starts_with(DELAYED) && !is_foreign_field(it)
+    });
     let is_close = |at: &&usize| last.time.saturating_sub(events[**at].time) <= DELAY_WINDOW;
     threads.push(delays.iter().take(1).chain(delays.get(1).filter(is_close)).copied().collect());
     let mut failed = BTreeSet::new();

@@ -10,9 +10,9 @@ pub(super) static INFO: CheckInfo = CheckInfo {
     property: "A snapshot with last included index i contains the service's state directly after \
                entry i",
     source: "§7: lastIncludedIndex is the index of the last entry that the snapshot replaces",
-    lesson: "Raft knows the index and the service knows the state, and the code passes them on \
-             separately. Take both at the same moment, and keep them together until they are on \
-             disk. If a disk was corrupted earlier, also check that every read is verified.",
+    lesson: "Restoring this snapshot does not give the state that the log has after its index. \
+             Either the index and the bytes do not belong together, or the state does not survive \
+             its encoding. If a disk was corrupted earlier, also check that every read is verified.",
     watches: &[FactKind::DurableSnapshot, FactKind::Restored],
     when: When::Before,
     needs: Needs::Nothing,

@@ -101,7 +101,7 @@ fn activity(state: &str, library: &[Call<'_>]) -> (Blockage, String) {
         _ if is_in("(*ClientEnd).Call(") || is_in("net/rpc.(*Client).Call(") => {
             (Blockage::Reply, "waits for a reply")
         }
-        "sleep" if is_in("probe.delay(") || is_in("syscall.ShardlabDelay(") => {
+        _ if is_in("probe.delay(") || is_in("syscall.ShardlabDelay(") => {
             (Blockage::Outside, "is delayed before a lock")
         }
         "sleep" => (Blockage::Outside, "sleeps"),
