@@ -342,7 +342,7 @@ fn a_search_knows_common_words_and_a_wrong_link_is_reported() {
 fn a_page_shows_inspections_and_the_command_that_inspects_the_selected_event() {
     let sandbox = Sandbox::new("page-inspect");
     let Some(browser) = Browser::start() else { return };
-    let view = "view kv-read-at-a-deposed-leader --bug local-read --at e300 --at e400 --against";
+    let view = "view kv-read-at-a-deposed-leader --bug local-read --at e100 --at e200 --against";
     sandbox.run_ok(&args(view));
     open(&browser, &sandbox, "run.html");
     let found =
@@ -357,9 +357,10 @@ fn a_page_shows_inspections_and_the_command_that_inspects_the_selected_event() {
     let inside = "viewer.select(Number(arguments[0]));
         return [...find('inspected').querySelectorAll('summary, pre, a')].map((it) => it.textContent);";
     let text = |position| browser.run(inside, &[position]).to_string();
-    assert!(text("299").contains("\"S1, state\",") && text("299").contains("started at src/rsm/"));
-    assert_ne!(text("299"), text("399"));
-    assert_eq!(text("300"), r#"["e300","e400"]"#);
+    assert!(text("99").contains("\"S1, state\",") && text("99").contains("started at src/rsm/"));
+    assert_ne!(text("99"), text("199"));
+    // The third event is that of the failure.
+    assert!(text("100").starts_with(r#"["e100","e200","e"#), "{}", text("100"));
 
     let commands = "viewer.commands = [['Inspect', 'shardlab debug x']];
         showStory(viewer);

@@ -29,9 +29,8 @@ pub const SERIALIZABILITY: CheckInfo = CheckInfo::external(
     "Strict serializability: the committed transactions appear to run one after another, each \
      between its invocation and its return, and an aborted one has no effect",
     "Adya, Weak Consistency (1999); Kingsbury and Alvaro, Elle (VLDB 2020)",
-    "Find the named transactions in the trace. If a committed append is missing, its groups \
-     disagreed on the outcome: ask where the decision was stored, and who acted without it. If \
-     the transactions overlap, ask which lock should have stopped one of them.",
+    "Find the named transactions in the trace, and follow each of them through its groups: what did \
+     each group prepare, lock and decide? `debug --at` shows the state of a group after an answer.",
 );
 
 /// The longest pause after the first abort. It doubles with each abort, up to the second value.
