@@ -310,18 +310,6 @@ impl Env {
         }
     }
 
-    /// Names the line on whose behalf this node causes its next event, which must follow at once.
-    /// Recordings of simulated runs show this line.
-    #[inline(always)]
-    #[cfg_attr(not(feature = "sim"), allow(unused_variables))]
-    pub fn locate(&self, source: SourceLine) {
-        match &self.backend {
-            #[cfg(feature = "sim")]
-            Backend::Sim(env) if crate::sim::is_traced() => env.locate(source),
-            _ => {}
-        }
-    }
-
     /// Like [`call`](Self::call), but sends the request at once, and lets the caller move the
     /// deadline.
     #[inline]

@@ -1,6 +1,7 @@
 //! What the nodes of a simulated run show about themselves once the run has stopped.
 
 use crate::env::Env;
+use crate::event::SourceLine;
 use crate::id::NodeId;
 use std::time::Duration;
 
@@ -100,6 +101,17 @@ pub enum StateOrigin {
 }
 
 impl Env {
+    /// Names the line on whose behalf this node causes its next event, which must follow at once.
+    /// Recordings of simulated runs show this line.
+    #[inline(always)]
+    #[cfg_attr(not(feature = "sim"), allow(unused_variables))]
+    pub fn locate(&self, source: SourceLine) {
+        #[cfg(feature = "sim")]
+        if crate::sim::is_traced() {
+            crate::sim::locate(self, source);
+        }
+    }
+
     /// Tells a recorded run that this replica has applied the log up to an index. If the result is
     /// true, the run has stopped here, and the caller must now [show](Env::show_state) its state.
     /// Only a recorded run calls `mark`.

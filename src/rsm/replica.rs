@@ -83,11 +83,9 @@ pub struct Replica<M: StateMachine> {
 }
 
 impl<M: StateMachine> Replica<M> {
-    /// Shows the replicated state to the inspection of a simulated run.
-    #[inline]
-    pub(super) fn show(&self, env: &labrpc::Env) {
-        env.show_state("machine", &self.machine);
-        env.show_state("sessions", &self.sessions);
+    /// The replicated state by its parts, for people.
+    pub(super) fn parts(&self) -> [(&'static str, &dyn std::fmt::Debug); 2] {
+        [("machine", &self.machine), ("sessions", &self.sessions)]
     }
 
     /// The state that a server would restore from the batch that this one has just taken.

@@ -237,7 +237,7 @@ impl<M: StateMachine> Driver<M> {
     /// Makes all progress that is possible now. Completes only if the server must stop, with the
     /// reason.
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<StopReason> {
-        self.replica.show(&self.env);
+        self.show_state(&self.replica);
         loop {
             let mut progress = self.accept_requests(context);
             progress |= self.poll_proposals(context);
@@ -522,12 +522,16 @@ impl<M: StateMachine> Driver<M> {
         Ok(())
     }
 
+    fn show_state(&self, replica: &Replica<M>) {
+        replica.parts().into_iter().for_each(|(name, it)| self.env.show_state(name, it));
+    }
+
     /// Lets the report of a failed simulation compare this state with those of other replicas.
     fn mark_state(&self, origin: StateOrigin) {
         let (node, index) = (self.env.id(), self.replica.applied().0);
         let mark = || Some(StateMark { node, index, origin, digest: Some(self.replica.digest()) });
         if self.env.mark_state(mark) {
-            self.replica.show(&self.env);
+            self.show_state(&self.replica);
         }
     }
 

@@ -349,9 +349,9 @@ fn a_page_shows_inspections_and_the_command_that_inspects_the_selected_event() {
         "viewer.runs.forEach((run, at) => (run.inspection = at ? [] : JSON.parse(arguments[0])));
         showStory(viewer);
         return [...find('found').querySelectorAll('h2, pre')].map((it) => it.textContent);";
-    let lines = ["S1: <b>send</b> at raft.go:160", "S2: lock at raft.go:12"];
+    let lines = "S1: <b>send</b> at raft.go:160\nS2: lock at raft.go:12";
     let sections = json!([["Blocked", lines]]).to_string();
-    assert_eq!(browser.run(found, &[&sections]), json!(["Blocked", lines.join("\n")]));
+    assert_eq!(browser.run(found, &[&sections]), json!(["Blocked", lines]));
     assert_eq!(browser.run(found, &["[]"]), json!([]));
 
     let inside = "viewer.select(Number(arguments[0]));
@@ -360,7 +360,8 @@ fn a_page_shows_inspections_and_the_command_that_inspects_the_selected_event() {
     assert!(text("99").contains("\"S1, state\",") && text("99").contains("started at src/rsm/"));
     assert_ne!(text("99"), text("199"));
     // The third event is that of the failure.
-    assert!(text("100").starts_with(r#"["e100","e200","e"#), "{}", text("100"));
+    let links = text("100");
+    assert!(links.matches("Inside the nodes").count() == 3 && !links.contains("state"), "{links}");
 
     let commands = "viewer.commands = [['Inspect', 'shardlab debug x']];
         showStory(viewer);

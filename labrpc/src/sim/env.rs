@@ -117,13 +117,6 @@ impl SimEnv {
         }
     }
 
-    pub fn locate(&self, source: SourceLine) {
-        let mut world = self.shared.lock_without_time();
-        if world.is_running(self.boot_id) {
-            world.source = Some(source);
-        }
-    }
-
     pub fn try_recv(&self) -> Option<OneWayMessage> {
         let mut world = self.shared.lock_without_time();
         if !world.is_running(self.boot_id) {

@@ -12,6 +12,7 @@ use super::task_stacks::{self, Wait};
 use super::tasks::probed;
 use super::world::{BootId, SharedWorld, World};
 use crate::env::Env;
+use crate::event::SourceLine;
 use crate::id::NodeId;
 use crate::inspection::{Blockage, Field, StateMark, Thread};
 use futures::future::BoxFuture;
@@ -160,6 +161,16 @@ pub fn show_field(field: Field) {
             Some(old) => *old = field,
         }
     });
+}
+
+/// See [`Env::locate`].
+pub(crate) fn locate(env: &Env, source: SourceLine) {
+    if let Some(shared) = with_current(|probe| probe.world.get()?.upgrade()).flatten() {
+        let mut world = shared.lock_without_time();
+        if world.is_running(env.sim_boot_id()) {
+            world.source = Some(source);
+        }
+    }
 }
 
 /// Passes a mark to the observer, and returns whether that has ended the run.

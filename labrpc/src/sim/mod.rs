@@ -69,10 +69,10 @@ pub use duration::{DurationRange, SimDuration};
 pub(crate) use env::{OpenCall, SimEnv, SimSleep};
 pub use fork::{Fork, ForkChoice};
 pub use identity::REFUSED_BY_PEER;
-pub(crate) use inspection::mark_state;
 pub use inspection::{
     InspectedThreads, Inspection, inspect_future, is_inspected, is_paused, show_field, show_threads,
 };
+pub(crate) use inspection::{locate, mark_state};
 pub use limits::{Counters, Ending, RunLimits};
 pub use node::BootFn;
 pub use observe::{

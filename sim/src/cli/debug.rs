@@ -68,7 +68,10 @@ pub(super) fn debug(suites: &[Suite], args: &DebugArgs) -> Result<u8, Usage> {
             let version = if args.synced { DiskVersion::Durable } else { DiskVersion::Current };
             run.export(&lanes, version, directory)?
         }
-        None => run.views(&lanes, args.only)?,
+        None => {
+            let views = run.views(&lanes, args.only)?.into_iter();
+            Vec::from_iter(views.map(|[title, text]| format!("{title}:\n{text}"))).join("\n")
+        }
     };
     show(format_args!("{}\n{text}", run.heading()));
     Ok(OK)
@@ -90,7 +93,7 @@ pub(super) fn for_page(
     (system, plan): (&System, &Plan),
     event: u64,
     timeout: Duration,
-) -> Option<(u64, String)> {
+) -> Option<(u64, Vec<[String; 2]>)> {
     let run = StoppedRun::of(&run_with_timeout(system, plan, Record::Inspected(event), timeout)?);
     Some((event, run.views(&run.lanes(None).ok()?, None).ok()?))
 }
@@ -118,7 +121,11 @@ impl StoppedRun {
         Ok(vec![lane.ok_or_else(|| suggest::unknown_name("node", name, names))?])
     }
 
-    fn views(&self, lanes: &[usize], only: Option<InspectedView>) -> Result<String, Usage> {
+    fn views(
+        &self,
+        lanes: &[usize],
+        only: Option<InspectedView>,
+    ) -> Result<Vec<[String; 2]>, Usage> {
         use InspectedView::*;
         let views = [(State, "state"), (Stacks, "stacks"), (Files, "files")];
         let views = Vec::from_iter(views.into_iter().filter(|it| only.is_none_or(|v| v == it.0)));
@@ -130,14 +137,14 @@ impl StoppedRun {
                     Stacks => threads::stacks(&self.timeline, lane),
                     Files => self.files(lane),
                 };
-                let title = format!("{}, {name}:\n", self.timeline.lanes[lane].name);
-                sections.extend((!lines.is_empty()).then(|| title + &joined(lines)));
+                let title = format!("{}, {name}", self.timeline.lanes[lane].name);
+                sections.extend((!lines.is_empty()).then(|| [title, joined(lines)]));
             }
         }
         match (sections.is_empty(), &*views) {
             (true, [(_, name)]) => Err(self.lacks(lanes, name)),
             (true, _) => Err(self.lacks(lanes, "state, stacks or files")),
-            (false, _) => Ok(sections.join("\n")),
+            (false, _) => Ok(sections),
         }
     }
 

@@ -155,15 +155,8 @@ impl<M: StateMachine> Driver<M> {
         let spare =
             checkpoints.storage.swap_spare_head(Bytes::new()).try_into_mut().unwrap_or_default();
         let batch = self.env.run_long(|| self.replica.take_batch_reusing(term, spare.into()));
-        let (node, origin) = (self.env.id(), StateOrigin::NewSnapshot);
-        if self.env.mark_state(|| Some(StateMark { node, index: index.0, origin, digest: None })) {
-            match self.replica.reopened(&batch) {
-                Ok(reopened) => reopened.tuned(&self.env.tuning()).show(&self.env),
-                Err(error) => ["machine", "sessions"]
-                    .into_iter()
-                    .for_each(|it| self.env.show_state(it, &error)),
-            }
-        }
+        self.mark_snapshot(&batch);
+        let checkpoints = &mut self.checkpoints;
         checkpoints.storage.room.begin_checkpoint();
         checkpoints.committing = Some(checkpoints.storage.commit(&checkpoints.latest, batch));
         checkpoints.log_bytes = 0;
@@ -172,6 +165,21 @@ impl<M: StateMachine> Driver<M> {
         checkpoints.upkeeps = 0;
         if bug!(self, CompactionBeforeCommit) {
             self.node.snapshot(index, Bytes::new());
+        }
+    }
+
+    /// Lets the report of a failed simulation compare a new checkpoint with the state.
+    fn mark_snapshot(&self, batch: &crate::engine::types::Batch) {
+        let (node, index, origin) = (self.env.id(), batch.label.index.0, StateOrigin::NewSnapshot);
+        if self.env.mark_state(|| Some(StateMark { node, index, origin, digest: None })) {
+            match self.replica.reopened(batch) {
+                Ok(reopened) => self.show_state(&reopened.tuned(&self.env.tuning())),
+                Err(error) => self
+                    .replica
+                    .parts()
+                    .iter()
+                    .for_each(|(name, _)| self.env.show_state(name, &error)),
+            }
         }
     }
 

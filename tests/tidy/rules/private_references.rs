@@ -68,7 +68,7 @@ fn contains_word(line: &str, word: &str) -> bool {
 }
 
 /// Finds a letter from A to K followed by two digits, as a separate word. The end of a path, such
-/// as `ValType::I32`, is a name in Rust.
+/// as `ValType::I32`, is a name in Rust, and after the number of an event, a C begins that of a client.
 fn catalogue_id(line: &str) -> Option<&str> {
     let bytes = line.as_bytes();
     let is_word =
@@ -77,7 +77,10 @@ fn catalogue_id(line: &str) -> Option<&str> {
         let fits = matches!(bytes[at], b'A'..=b'K')
             && bytes[at + 1..at + 3].iter().all(u8::is_ascii_digit);
         let alone = !is_word(at + 3) && (at == 0 || !is_word(at - 1));
-        (fits && alone && !line[..at].ends_with("::")).then(|| &line[at..at + 3])
+        let is_event =
+            |word: &str| word.strip_prefix('e').is_some_and(|it| it.parse::<u64>().is_ok());
+        let is_client = fits && bytes[at] == b'C' && line[..at].split(' ').any(is_event);
+        (fits && alone && !is_client && !line[..at].ends_with("::")).then(|| &line[at..at + 3])
     })
 }
 
@@ -99,7 +102,7 @@ fn forbidden_texts_are_reported_in_every_kind_of_file() {
 #[test]
 fn parts_of_longer_words_are_not_reported() {
     let text = "// the /worker, a/workload, network/work\n// issues, tissue 3, 0xA01, A012, AB12, L01, A1, fooA01_\n\
-                // crates.io, shared, roots, 1E12, ValType::I32\n";
+                // crates.io, shared, roots, 1E12, ValType::I32, e7 C12: invokes\n";
     assert_eq!(caught("private-references", "src/raft/core.rs", text), [0; 0]);
 }
 

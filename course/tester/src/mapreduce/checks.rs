@@ -77,7 +77,7 @@ pub(super) const TOO_SLOW: CheckInfo = unfinished_job(
 
 pub(super) const JOB_FINISHES: CheckInfo = unfinished_job(
     "Find out what the coordinator is waiting for, or what it wrongly takes for finished. `debug` \
-     shows its fields with the lines that last wrote them, and where each worker waits.",
+     shows where each worker waits.",
 );
 
 pub(super) const EARLY_EXIT: CheckInfo = CheckInfo::external(

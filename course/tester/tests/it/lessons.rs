@@ -147,7 +147,7 @@ fn a_lesson_begins_with_the_likely_mistake() {
     let own = suites.iter().flat_map(Suite::own_checks);
     let checks = Vec::from_iter(own.chain(sim::oracle::all_checks()));
     for (part, id, mistake) in
-        [("3C", "commit-quorum", "earlier term"), ("4C", "same-order", "`restore`")]
+        [("3C", "commit-quorum", "earlier term"), ("3D", "apply-order", "`ApplyMsg::Snapshot`")]
     {
         let lesson = texts_of(part, checks.iter().find(|it| it.id == id).unwrap()).lesson;
         assert!(lesson.split(". ").next().unwrap().contains(mistake), "{lesson}");

@@ -33,7 +33,7 @@ fn first_failure(name: &str) -> Timeline {
 fn a_report_names_the_cause_of_each_mistake() {
     // A bug, and parts of the detail, the lesson and a key event.
     let expected = [
-        ["no-timeout", "and crashed at", "after ten seconds", "begins to map `pg-"],
+        ["no-timeout", "and crashed at", "is waiting for", "begins to map `pg-"],
         ["timeout-from-job-start", "began that task at", "only ten", "` again"],
         ["one-task-at-a-time", "in the map function", "whenever one is idle", "begins to "],
         ["reduce-too-early", "before the map of `pg-", "every map task", "begins to map `pg-"],
@@ -55,7 +55,7 @@ fn a_report_names_the_cause_of_each_mistake() {
         ["one-temporary-name", "panicked", "with a unique name", "opens `tmp` for writing"],
         ["temporary-name-of-task", "file `tmp-mr-out-", "of its own", "opens `tmp-mr-out-"],
         ["numbers-from-1", "is in `mr-out-10`", "to `mr-out-N`", "to `mr-out-10`"],
-        ["late-start", "no worker has called the map", "may be blocked", ""],
+        ["late-start", "no worker has called the map", "where each worker waits", ""],
     ];
     let planted = Vec::from_iter(solution::submission().bugs[0].iter().map(|it| it.name));
     assert_eq!(planted, expected.map(|it| it[0]));

@@ -93,7 +93,7 @@ fn a_clerk_is_blamed_for_a_refusal_only_if_a_leader_has_had_an_earlier_attempt()
         verdict(&run("error-justified", detail, &script))
     };
     let (arrow, lesson) = first_at("S1", "ErrWrongLeader");
-    assert!(arrow.unwrap().starts_with("C1 receives from S1"));
+    assert_eq!(arrow, None);
     assert!(lesson.contains("must return `ErrMaybe`"), "{lesson}");
     assert_eq!(first_at("S2", "ErrWrongLeader"), NOTHING);
     assert_eq!(first_at("S1", "ErrWrongGroup"), NOTHING);

@@ -39,8 +39,8 @@ pub struct RunPage<'a> {
     pub explanation: Option<&'a Explanation>,
     /// Shell commands for the reader, each after its purpose.
     pub commands: Vec<(&'static str, String)>,
-    /// The state, stacks and files of the nodes as text, by the numbers of some events of the run.
-    pub inspected: Vec<(u64, String)>,
+    /// For some events of the run, by their numbers: the title and the text of each view of a node.
+    pub inspected: Vec<(u64, Vec<[String; 2]>)>,
 }
 
 impl<'a> RunPage<'a> {
@@ -92,7 +92,7 @@ impl<'a> RunPage<'a> {
                 "checked": run.is_checked,
                 "violation": run.violation,
                 "story": story(run),
-                "inspection": run.inspection(),
+                "inspection": Vec::from_iter(run.inspection().into_iter().map(|(title, lines)| (title, lines.join("\n")))),
                 "shapes": columns.shapes(),
             }));
             columns.append_to(&mut bytes);

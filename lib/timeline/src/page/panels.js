@@ -51,20 +51,14 @@ function showInspect(commands, run, e) {
   if (name) fill("inspect", !run.isSecond && commandRows(name, `${text} --at e${run.number(e)}`));
 }
 
-/** The state, stacks and files at an event, if the page has them. Otherwise, links to such events. */
-function showInspected(inspected, run, e) {
-  const own = run.isSecond ? [] : inspected;
-  const [, text] = own.find(([number]) => number === run.number(e)) ?? [];
-  const links = own.map(([number]) => [" ", link(run, run.position(number), "", `e${number}`)]);
-  const view = (part) => {
-    const [title, ...lines] = part.split("\n");
-    return make("details", make("summary", title.replace(/:$/, "")), make("pre", lines.join("\n")));
-  };
-  fill(
-    "inspected",
-    text && [make("h2", `Inside the nodes after e${run.number(e)}`), text.split("\n\n").map(view)],
-    !text && own.length > 0 && make("p", make("small", "See inside the nodes after"), links),
-  );
+/** A link to each inspected event, and below the selected one its state, stacks and files. */
+function showInspected(events, run, e) {
+  const view = ([name, text]) => make("details", make("summary", name), make("pre", text));
+  const part = ([at, views]) => [
+    make("h2", link(run, run.position(at), "", `Inside the nodes at e${at}`)),
+    at === run.number(e) && views.map(view),
+  ];
+  fill("inspected", !run.isSecond && events.map(part));
 }
 
 function showStory({ runs, difference, explanation, commands, excerpt }) {
@@ -80,10 +74,8 @@ function showStory({ runs, difference, explanation, commands, excerpt }) {
   );
   fill("detail", violation?.detail.split("\n")[0] ?? run.title);
   const section = (title, ...rows) => present(rows).length > 0 && [make("h2", title), rows];
-  const found = (it) =>
-    it.inspection.map(([title, lines]) =>
-      section(title, runs[1] && make("small", it.title), make("pre", lines.join("\n"))),
-    );
+  const found = ({ inspection, title }) =>
+    inspection.map((it) => section(it[0], runs[1] && make("small", title), make("pre", it[1])));
   fill("found", runs.map(found));
   const codeLine = (line) => make(line.startsWith(">") ? "mark" : "span", line);
   const command = ([name, text]) =>

@@ -290,7 +290,7 @@ fn each_end_of_a_guest_is_a_finding_that_names_its_place() {
         (
             "panic",
             "panic: n1 panicked: runtime error: index out of range",
-            "probe/main.go:21  main.",
+            "probe/main.go:23  main.",
         ),
     ] {
         let Some(seen) = probe(mode, 0, vec![]) else { return };
