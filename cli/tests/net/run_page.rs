@@ -355,7 +355,7 @@ fn a_page_shows_inspections_and_the_command_that_inspects_the_selected_event() {
     assert_eq!(browser.run(found, &["[]"]), json!([]));
 
     let inside = "viewer.select(Number(arguments[0]));
-        return [...find('inspected').querySelectorAll('summary, pre, a')].map((it) => it.textContent);";
+        return [...find('inside').querySelectorAll('summary, pre, a')].map((it) => it.textContent);";
     let text = |position| browser.run(inside, &[position]).to_string();
     assert!(text("99").contains("\"S1, state\",") && text("99").contains("started at src/rsm/"));
     assert_ne!(text("99"), text("199"));

@@ -84,7 +84,7 @@ class Viewer {
     fill("notice");
     showEvent(run, cursor, this.past, (e) => this.isShown(e));
     showInspect(this.commands, run, cursor);
-    showInspected(this.inspected, run, cursor);
+    showInside(this.inspected, run, cursor);
     this.showState();
     this.mustReveal ||= !this.playing;
     this.redraw();

@@ -52,13 +52,13 @@ function showInspect(commands, run, e) {
 }
 
 /** A link to each inspected event, and below the selected one its state, stacks and files. */
-function showInspected(events, run, e) {
-  const view = ([name, text]) => make("details", make("summary", name), make("pre", text));
+function showInside(events, run, e) {
   const part = ([at, views]) => [
     make("h2", link(run, run.position(at), "", `Inside the nodes at e${at}`)),
-    at === run.number(e) && views.map(view),
+    at === run.number(e) &&
+      views.map(([name, text]) => make("details", make("summary", name), make("pre", text))),
   ];
-  fill("inspected", !run.isSecond && events.map(part));
+  fill("inside", !run.isSecond && events.map(part));
 }
 
 function showStory({ runs, difference, explanation, commands, excerpt }) {
