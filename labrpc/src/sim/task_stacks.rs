@@ -12,7 +12,7 @@ use std::time::Duration;
 
 /// The packages that are no part of a program under test. So are all whose names begin with one of
 /// these and an underscore.
-const FOREIGN: [&str; 11] = [
+const FOREIGN: [&str; 12] = [
     "__rustc",
     "alloc",
     "async_task",
@@ -24,6 +24,7 @@ const FOREIGN: [&str; 11] = [
     "sim",
     "std",
     "tester",
+    "tokio",
 ];
 
 /// A future that is not ready.

@@ -68,7 +68,7 @@ fn contains_word(line: &str, word: &str) -> bool {
 }
 
 /// Finds a letter from A to K followed by two digits, as a separate word. The end of a path, such
-/// as `ValType::I32`, is a name in Rust, and after the number of an event, a C begins that of a client.
+/// as `ValType::I32`, is a name in Rust. After the number of an event, a C names a client.
 fn catalogue_id(line: &str) -> Option<&str> {
     let bytes = line.as_bytes();
     let is_word =
