@@ -528,7 +528,8 @@ impl<M: StateMachine> Driver<M> {
 
     /// Lets the report of a failed simulation compare this state with those of other replicas.
     fn mark_state(&self, origin: StateOrigin) {
-        let (node, index) = (self.env.id(), self.replica.applied().0);
+        let node = self.env.id();
+        let index = self.replica.applied().0;
         let mark = || Some(StateMark { node, index, origin, digest: Some(self.replica.digest()) });
         if self.env.mark_state(mark) {
             self.show_state(&self.replica);

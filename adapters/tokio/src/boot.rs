@@ -49,7 +49,8 @@ impl BootRuntime {
                      `sim_tokio::task`, `sim_tokio::fs` or `sim_tokio::net`"
                 )
             });
-        let (os, tasks) = (NodeOs::new(&machine), LiveTasks::of(env, &mut builder));
+        let os = NodeOs::new(&machine);
+        let tasks = LiveTasks::of(env, &mut builder);
         let mut driver = RuntimeDriver { runtime: None, machine: machine.clone(), os, tasks };
         let runtime = driver.enter(|| match &driver.os {
             Some(os) => os.build_runtime(&mut builder).map(|it| NodeRuntime::OnDemand(it.into())),

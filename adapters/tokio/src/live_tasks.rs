@@ -18,7 +18,9 @@ impl LiveTasks {
     pub(crate) fn of(env: &Env, builder: &mut Builder) -> LiveTasks {
         let tasks = LiveTasks::default();
         if is_traced() {
-            let (polled, ended, env) = (tasks.clone(), tasks.clone(), env.clone());
+            let polled = tasks.clone();
+            let ended = tasks.clone();
+            let env = env.clone();
             builder.on_before_task_poll(move |task| {
                 lock(&polled.0).insert(task.id(), (task.spawned_at(), env.now()));
             });

@@ -175,7 +175,9 @@ fn a_go_server_is_compared_with_its_state_before_a_restart() {
 #[test]
 fn a_clerk_in_a_go_server_and_a_state_that_lags_are_no_difference() {
     let Some(home) = copy_of(&Path::new(ROOT).join("adapters/go-labs/go-2024")) else { return };
-    let (home, server, replica) = (home.path(), "kvraft/server.go", "replica/replica.go");
+    let home = home.path();
+    let server = "kvraft/server.go";
+    let replica = "replica/replica.go";
     let run = "run 4b-overwritten-requests --bug reply-by-index --no-save --go 'my store'";
     edit(home, server, "\ttable   Table", "\ttable Table\nown *Clerk");
     edit(

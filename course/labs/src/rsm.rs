@@ -133,9 +133,11 @@ impl<M: TypedStateMachine> Replicated<M> {
     /// Creates an `R` that applies the committed operations to `machine`.
     pub fn start<R: Rsm>(env: Env, link: RaftLink, machine: M) -> Replicated<M> {
         let machine = Arc::new(Mutex::new(machine));
-        let (shown, node) = (Arc::downgrade(&machine), env.node.clone());
+        let shown = Arc::downgrade(&machine);
+        let node = env.node.clone();
         link.raft.on_inspection(move || _ = shown.upgrade().inspect(|it| show(&node, &*lock(it))));
-        let (node, raft) = (env.node.clone(), link.raft.clone());
+        let node = env.node.clone();
+        let raft = link.raft.clone();
         let rsm = R::new(
             env,
             link,

@@ -192,7 +192,9 @@ impl<'a> Parts<'a> {
 
 /// The positions that are inside neither quotes nor brackets. An opening bracket counts.
 fn outermost(text: &str) -> impl Iterator<Item = usize> {
-    let (mut depth, mut is_quoted, mut is_escaped) = (0_usize, false, false);
+    let mut depth = 0_usize;
+    let mut is_quoted = false;
+    let mut is_escaped = false;
     text.char_indices().filter_map(move |(at, letter)| {
         let is_outside = depth == 0 && !is_quoted;
         match letter {

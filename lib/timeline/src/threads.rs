@@ -329,7 +329,8 @@ mod tests {
     fn a_loop_that_has_ended_is_named_and_so_is_the_lack_of_any_wait() {
         let mut timeline = failed("progress", &[thread(2, Blockage::Outside, [None; 2])]);
         timeline.lanes.push(NodeLane { name: "S2".into(), ..NodeLane::default() });
-        let (origin, idle) = (Some("a.go:7".into()), Some(LONG_IDLE));
+        let origin = Some("a.go:7".into());
+        let idle = Some(LONG_IDLE);
         timeline.threads.push(Thread {
             node: NodeId(2),
             origin,

@@ -260,7 +260,8 @@ fn copy_files(disk: Option<DiskView<'_>>, to: &Path) -> std::io::Result<usize> {
 
 #[test]
 fn only_long_texts_are_shortened() {
-    let (text, list) = ("é".repeat(70), "1, ".repeat(30));
+    let text = "é".repeat(70);
+    let list = "1, ".repeat(30);
     let shown = with_short_texts(&format!(r#"{{"a\"b": "{text}", c: [{list}]}}"#));
     assert_eq!(shown, format!(r#"{{"a\"b": "{}...", c: [{list}]}}"#, "é".repeat(60)));
 }

@@ -170,7 +170,9 @@ impl<M: StateMachine> Driver<M> {
 
     /// Lets the report of a failed simulation compare a new checkpoint with the state.
     fn mark_snapshot(&self, batch: &crate::engine::types::Batch) {
-        let (node, index, origin) = (self.env.id(), batch.label.index.0, StateOrigin::NewSnapshot);
+        let node = self.env.id();
+        let index = batch.label.index.0;
+        let origin = StateOrigin::NewSnapshot;
         if self.env.mark_state(|| Some(StateMark { node, index, origin, digest: None })) {
             match self.replica.reopened(batch) {
                 Ok(reopened) => self.show_state(&reopened.tuned(&self.env.tuning())),
