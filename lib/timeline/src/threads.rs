@@ -181,7 +181,7 @@ pub fn blocked(timeline: &Timeline) -> Vec<String> {
     };
     let is_inspected = timeline.threads.iter().any(|it| it.activity != PANICS);
     let nothing = (shown.is_empty() && is_inspected && timeline.violation.is_some())
-        .then(|| "Nothing has waited long for a lock, a channel or a reply.".to_owned());
+        .then(|| "Nothing has waited long, apart from background loops.".to_owned());
     let missing = groups.is_empty().then(|| missing_thread(timeline)).flatten();
     missing.into_iter().chain(shown.into_iter().map(sentence)).chain(more).chain(nothing).collect()
 }
@@ -339,10 +339,7 @@ mod tests {
         });
         assert_eq!(blocked(&timeline)[0], "S1 has no goroutine from a.go:7, but S2 has");
         timeline.threads.remove(0);
-        assert_eq!(
-            blocked(&timeline),
-            ["Nothing has waited long for a lock, a channel or a reply."]
-        );
+        assert_eq!(blocked(&timeline), ["Nothing has waited long, apart from background loops."]);
     }
 
     #[test]
