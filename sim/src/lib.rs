@@ -85,7 +85,7 @@ pub mod plan {
 pub mod runner {
     pub use sim_runner::{
         Record, Recording, RunFork, RunOutcome, RunReport, RunSummary, StateSample, commit_unit,
-        compare_replicas, missing_history, replicated_log, run_fork_here, run_here, run_plan,
+        inspect_failure, missing_history, replicated_log, run_fork_here, run_here, run_plan,
     };
 }
 

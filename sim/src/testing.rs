@@ -141,7 +141,7 @@ fn failure_text(suite: &Suite, seed: u64, scenario: &str, bug: Option<&str>) -> 
     };
     let plan = job.plan(std::slice::from_ref(suite));
     let mut report = execute_plan(&suite.system, &plan, Record::Everything);
-    crate::runner::compare_replicas(&plan, &mut report, |it| {
+    crate::runner::inspect_failure(&plan, &mut report, |it| {
         Some(execute_plan(&suite.system, &plan, it))
     });
     match report.violation() {

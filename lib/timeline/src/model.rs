@@ -27,6 +27,8 @@ pub struct Timeline {
     pub violation: Option<FailedCheck>,
     /// Where the nodes wait after the last event, if they were inspected. Files do not keep this.
     pub threads: Vec<Thread>,
+    /// The [last call](crate::threads::last_call_event) before a timeout, and who has made it.
+    pub last_call: Option<(u64, Thread)>,
     /// Two states that should be equal, if the run has failed and shows such a pair.
     pub difference: Option<crate::replicas::StateDifference>,
 }
@@ -228,16 +230,14 @@ impl<E> FailedCheck<E> {
 impl Timeline {
     /// A timeline without nodes and events.
     pub fn new(title: impl Into<String>) -> Timeline {
-        let title = title.into();
-        let lanes = vec![NodeLane::default()];
-        let (events, threads, violation, difference) = Default::default();
         Timeline {
-            title,
-            lanes,
-            events,
-            threads,
-            violation,
-            difference,
+            title: title.into(),
+            lanes: vec![NodeLane::default()],
+            events: Vec::new(),
+            threads: Vec::new(),
+            last_call: None,
+            violation: None,
+            difference: None,
             skipped: 0,
             is_checked: false,
         }

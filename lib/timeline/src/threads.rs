@@ -2,7 +2,7 @@
 
 use crate::calls::mentions;
 use crate::places::is_foreign;
-use crate::{FailedCheck, Timeline};
+use crate::{EventKind, FailedCheck, Timeline};
 use labrpc::inspection::{Blockage, Frame, PANICS, Thread};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -167,23 +167,58 @@ pub fn blocked(timeline: &Timeline) -> Vec<String> {
         let is_wanted = |it: &&Vec<&Thread>| groups.is_empty() || is_client(it);
         shown.extend(awaited.iter().filter(is_wanted).take(if groups.is_empty() { 2 } else { 1 }));
     }
-    let sentence = |group: &Vec<&Thread>| {
-        let nodes = BTreeSet::from_iter(group.iter().map(|it| (it.node, node_name(timeline, it))));
-        let nodes = Vec::from_iter(nodes.into_iter().map(|it| it.1)).join(" ");
-        let Thread { stack, origin, noun, .. } = group[0];
-        let mut calls = stack.iter().take(SHOWN_CALLS).map(call_text);
-        let started =
-            || origin.as_ref().map_or("the tester".into(), |it| format!("the {noun} from {it}"));
-        let innermost = calls.next().unwrap_or_else(started);
-        let callers = String::from_iter(calls.map(|it| format!(", called by {it}")));
-        let comma = if callers.is_empty() { "" } else { "," };
-        format!("{nodes}: {innermost}{callers}{comma} {}", activity(group))
-    };
-    let is_inspected = timeline.threads.iter().any(|it| it.activity != PANICS);
-    let nothing = (shown.is_empty() && is_inspected && timeline.violation.is_some())
+    if timeline.last_call.is_some() {
+        shown.retain(|it| !is_client(it));
+    }
+    let last_call = timeline.last_call.iter().map(|(event, thread)| {
+        format!("{} (in its last call, at e{event})", sentence(timeline, &[thread]))
+    });
+    let places = Vec::from_iter(shown.iter().map(|it| sentence(timeline, it)).chain(last_call));
+    let nothing = (places.is_empty() && is_timeout(timeline))
         .then(|| "Nothing has waited long, apart from background loops.".to_owned());
     let missing = groups.is_empty().then(|| missing_thread(timeline)).flatten();
-    missing.into_iter().chain(shown.into_iter().map(sentence)).chain(more).chain(nothing).collect()
+    missing.into_iter().chain(places).chain(more).chain(nothing).collect()
+}
+
+fn sentence(timeline: &Timeline, group: &[&Thread]) -> String {
+    let nodes = BTreeSet::from_iter(group.iter().map(|it| (it.node, node_name(timeline, it))));
+    let nodes = Vec::from_iter(nodes.into_iter().map(|it| it.1)).join(" ");
+    let Thread { stack, origin, noun, .. } = group[0];
+    let mut calls = stack.iter().take(SHOWN_CALLS).map(call_text);
+    let started =
+        || origin.as_ref().map_or("the tester".into(), |it| format!("the {noun} from {it}"));
+    let innermost = calls.next().unwrap_or_else(started);
+    let callers = String::from_iter(calls.map(|it| format!(", called by {it}")));
+    let comma = if callers.is_empty() { "" } else { "," };
+    format!("{nodes}: {innermost}{callers}{comma} {}", activity(group))
+}
+
+fn is_timeout(timeline: &Timeline) -> bool {
+    timeline.violation.is_some() && timeline.threads.iter().any(|it| it.activity != PANICS)
+}
+
+/// The number of the event in which a client has last sent a message, if the run has timed out
+/// while no client was in the program's code. That happens when each attempt fails at once.
+pub fn last_call_event(timeline: &Timeline) -> Option<u64> {
+    let claim = timeline.violation.as_ref()?.detail.replace("client ", "C");
+    let is_waiting = |it: &Thread| timeline.lanes[it.node.slot()].client && !it.stack.is_empty();
+    if !is_timeout(timeline) || timeline.threads.iter().any(is_waiting) {
+        return None;
+    }
+    let sent = timeline.events.iter().enumerate().filter(|it| it.1.kind == EventKind::Send);
+    let sent = sent.map(|(at, it)| (at, &timeline.lanes[it.lane])).filter(|it| it.1.client);
+    let is_named = |name: &str| mentions(&claim, name);
+    let (at, lane) = sent.max_by_key(|(at, lane)| (is_named(&lane.name), *at))?;
+    // The clients have no part in a timeout of the servers.
+    let is_of_servers = timeline.lanes.iter().any(|it| !it.client && is_named(&it.name));
+    (is_named(&lane.name) || !is_of_servers).then(|| timeline.number(at))
+}
+
+/// The thread that has made a call, in a run that was inspected at that event.
+pub fn caller(timeline: &Timeline, event: u64) -> Option<&Thread> {
+    let lane = timeline.events[timeline.position(event)?].lane;
+    let own = timeline.threads.iter().filter(|it| it.node.slot() == lane && !it.stack.is_empty());
+    own.min_by_key(|it| it.idle)
 }
 
 /// A loop that has ended waits nowhere. It shows only in contrast to another server of the group.

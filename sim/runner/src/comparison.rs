@@ -18,9 +18,8 @@ const FEWEST_PAIRS: usize = 2;
 /// These failures name their own line, whatever the state is.
 const SELF_EVIDENT: [&str; 4] = ["data-race", "deadlock", "endless-loop", "not-written"];
 
-/// Adds the first difference that it finds to the recording of a failed run. `replay` repeats the
-/// run of this plan, and returns `None` if it hangs.
-pub fn compare_replicas(
+/// Adds the first difference that it finds to the recording of a failed run.
+pub(crate) fn compare_replicas(
     plan: &Plan,
     report: &mut RunReport,
     replay: impl Fn(Record) -> Option<RunReport>,

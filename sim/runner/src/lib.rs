@@ -20,6 +20,7 @@
 
 mod comparison;
 mod execution;
+mod inspection;
 mod monitor;
 mod protocols;
 mod recording;
@@ -28,7 +29,7 @@ mod report;
 mod reports;
 mod run;
 
-pub use comparison::compare_replicas;
+pub use inspection::inspect_failure;
 pub use report::describe_waivers;
 pub use run::{record_here_until, run_chosen_fork_here, run_fork_here, run_here, run_plan};
 

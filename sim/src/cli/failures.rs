@@ -147,7 +147,7 @@ impl FailureStore<'_> {
             |plan: &Plan| run_watched(&suite.system, plan, Record::Everything, None, self.timeout);
         let plan = job.plan(self.suites);
         let run = record(&plan)
-            .map(|it| campaign::hang::with_comparison(&suite.system, &plan, it, self.timeout));
+            .map(|it| campaign::hang::with_inspections(&suite.system, &plan, it, self.timeout));
         let mut style = self.style;
         let mut lines = Vec::new();
         // Unwritten code leaves nothing to debug.

@@ -5,7 +5,7 @@ use shardlab_labs::kv::{KvClerk, PutError, Version};
 use shardlab_labs::rsm::RaftLink;
 use shardlab_labs::shard::{ConfigNum, GroupCall, GroupClerk, ShardGroup};
 use shardlab_labs::{Bytes, Env, NodeId, Submission};
-use sim::runner::{Record, compare_replicas};
+use sim::runner::{Record, inspect_failure};
 use sim::testing::execute_plan;
 use sim::timeline::{Excerpt, key_sentence};
 use sim::timeline::{Timeline, story};
@@ -17,7 +17,7 @@ fn first_failure(submission: Submission, scenario: &str, bug: &str) -> Timeline 
     let plans = (0..10).map(|seed| suite.plan(scenario, seed, Some(bug)));
     let mut runs = plans.map(|plan| (execute_plan(&suite.system, &plan, Record::Everything), plan));
     let (mut run, plan) = runs.find(|(run, _)| run.violation().is_some()).expect(bug);
-    compare_replicas(&plan, &mut run, |record| Some(execute_plan(&suite.system, &plan, record)));
+    inspect_failure(&plan, &mut run, |record| Some(execute_plan(&suite.system, &plan, record)));
     run.timeline()
 }
 

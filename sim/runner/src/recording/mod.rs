@@ -11,7 +11,7 @@ pub(super) use text::describe_fault;
 
 use super::reports::{ClientReport, OperatorReport, ServiceReport};
 use bytes::Bytes;
-use labrpc::inspection::StateMark;
+use labrpc::inspection::{StateMark, Thread};
 use labrpc::sim::{AnyReport, DiskAct, DropReason, Observed, Packet, SendOutcome, SimCommand};
 use labrpc::sim::{FileLoss, Inspection};
 use labrpc::{Direction, DiskError, Event, Index, Kind, NodeId, SourceLine, Time};
@@ -83,6 +83,7 @@ pub struct Recording {
     /// See [`Record::AtMark`]. Each with the number of the event before it.
     pub marks: Vec<(u64, StateMark)>,
     pub(super) difference: Option<StateDifference>,
+    pub(super) last_call: Option<(u64, Thread)>,
 }
 
 /// The state of a server after an event, from another source than the recorded events.
@@ -196,6 +197,7 @@ impl Recording {
             inspection: None,
             marks: Vec::new(),
             difference: None,
+            last_call: None,
         }
     }
 

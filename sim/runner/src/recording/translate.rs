@@ -71,6 +71,7 @@ impl Recording {
         builder.timeline.derive_outcomes();
         builder.timeline.add_threads(self.inspection.iter().flat_map(|it| &it.threads));
         builder.timeline.difference = self.difference.clone();
+        builder.timeline.last_call = self.last_call.clone();
         builder.timeline
     }
 

@@ -12,7 +12,7 @@ pub use watch::{HangCause, HangLimits};
 
 use sim_model::plan::Plan;
 use sim_model::system::System;
-use sim_runner::{Record, RunFork, RunReport, compare_replicas, events_of_stopped_run};
+use sim_runner::{Record, RunFork, RunReport, events_of_stopped_run, inspect_failure};
 use sim_runner::{record_here_until, run_fork_here};
 use std::time::Duration;
 use watch::{StoppedThread, watch};
@@ -88,17 +88,17 @@ pub fn record_last_run(
     timeout: Duration,
 ) -> Result<RunReport, Box<StuckRun>> {
     let report = run_or_report(system, plan, Record::Everything, timeout)?;
-    Ok(with_comparison(system, plan, report, timeout))
+    Ok(with_inspections(system, plan, report, timeout))
 }
 
-/// Completes a recorded run for its report: see [`compare_replicas`].
-pub fn with_comparison(
+/// Completes a recorded run for its report: see [`inspect_failure`].
+pub fn with_inspections(
     system: &System,
     plan: &Plan,
     mut report: RunReport,
     timeout: Duration,
 ) -> RunReport {
-    compare_replicas(plan, &mut report, |record| run_with_timeout(system, plan, record, timeout));
+    inspect_failure(plan, &mut report, |record| run_with_timeout(system, plan, record, timeout));
     report
 }
 
