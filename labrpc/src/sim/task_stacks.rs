@@ -59,11 +59,16 @@ pub(super) fn poll_once(poll: &mut dyn FnMut(&mut Context<'_>) -> Poll<()>) -> P
 
 /// `None` if the task has not said what it waits for.
 pub(super) fn thread(task: Activity, idle: Option<Duration>, waits: Vec<Wait>) -> Option<Thread> {
-    let blockage = waits.iter().map(|it| it.blockage).max()?;
-    let mut awaited = Vec::from_iter(waits.iter().map(|it| &*it.what));
+    let mut waits = Vec::from_iter(waits.iter().map(|it| (it, frames(&it.trace.to_string()))));
+    // The tester may wait beside the program, for example to interrupt it.
+    if waits.iter().any(|(_, stack)| !stack.is_empty()) {
+        waits.retain(|(_, stack)| !stack.is_empty());
+    }
+    let blockage = waits.iter().map(|it| it.0.blockage).max()?;
+    let mut awaited = Vec::from_iter(waits.iter().map(|it| &*it.0.what));
     awaited.sort_unstable();
     awaited.dedup();
-    let stacks = waits.iter().map(|it| frames(&it.trace.to_string()));
+    let stacks = waits.into_iter().map(|it| it.1);
     // A task that waits for several things at once does so in the calls that all of them share.
     let stack = stacks.reduce(|one, other| {
         let shared = one.iter().rev().zip(other.iter().rev()).take_while(|(a, b)| a == b).count();

@@ -205,10 +205,19 @@ pub fn last_call_event(timeline: &Timeline) -> Option<u64> {
     if !is_timeout(timeline) || timeline.threads.iter().any(is_waiting) {
         return None;
     }
-    let sent = timeline.events.iter().enumerate().filter(|it| it.1.kind == EventKind::Send);
-    let sent = sent.map(|(at, it)| (at, &timeline.lanes[it.lane])).filter(|it| it.1.client);
+    // The last message of a call may be sent as the call returns, so a reply must follow.
+    let mut latest = BTreeMap::new();
+    let mut answered = BTreeMap::new();
+    for (at, event) in timeline.events.iter().enumerate() {
+        let previous = latest.insert(event.lane, at);
+        let sent = previous.filter(|it| timeline.events[*it].kind == EventKind::Send);
+        if timeline.lanes[event.lane].client && event.kind == EventKind::Receive {
+            answered.extend(sent.map(|at| (event.lane, at)));
+        }
+    }
     let is_named = |name: &str| mentions(&claim, name);
-    let (at, lane) = sent.max_by_key(|(at, lane)| (is_named(&lane.name), *at))?;
+    let calls = answered.into_iter().map(|(lane, at)| (at, &timeline.lanes[lane]));
+    let (at, lane) = calls.max_by_key(|(at, lane)| (is_named(&lane.name), *at))?;
     // The clients have no part in a timeout of the servers.
     let is_of_servers = timeline.lanes.iter().any(|it| !it.client && is_named(&it.name));
     (is_named(&lane.name) || !is_of_servers).then(|| timeline.number(at))
