@@ -3,6 +3,7 @@
 //! Values arrive as text in the syntax of Rust's `Debug`, which the probes for Go print too.
 
 use crate::Timeline;
+use crate::calls::receives_snapshot;
 use labrpc::inspection::{Field, StateMark, StateOrigin};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -98,7 +99,17 @@ pub(crate) fn difference(timeline: &Timeline) -> Option<(String, Vec<String>)> {
             StateOrigin::Snapshot => "restored from a snapshot",
             StateOrigin::Gap => "which has not got this entry from Raft",
         };
-        format!("{} after e{event} ({how})", name(mark))
+        // A server may have restored a wrong state long before it differs from the others.
+        let own = timeline.position(event).map(|end| timeline.events[..end].iter().enumerate());
+        let restored = own.into_iter().flatten().rfind(|(_, it)| {
+            let restores = it.text.starts_with("CRASH") || receives_snapshot(it);
+            mark.origin == StateOrigin::Log && it.lane == mark.node.slot() && restores
+        });
+        let since = restored.map(|(at, it)| {
+            let what = if receives_snapshot(it) { "a snapshot" } else { "a crash" };
+            format!(", since {what} in e{}", timeline.number(at))
+        });
+        format!("{} after e{event} ({how}{})", name(mark), since.unwrap_or_default())
     });
     let title = format!("The state at #{} differs between {later} and {first}", marks[0].1.index);
     let sentence = |field: &FieldDifference| {

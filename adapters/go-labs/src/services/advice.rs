@@ -23,13 +23,6 @@ const OF_ALL_LABS: &[Advice] = &[
         "2",
         "The clerk is waiting for something other than a call, such as a lock or a channel.",
     ),
-    (
-        &["same-order"],
-        "",
-        "4A",
-        "Execute each command from `applyCh` in order, and nothing else. A snapshot has exactly the \
-         commands up to its index. In Raft, one goroutine must send all messages to `applyCh`.",
-    ),
     (&["election-safety"], "", "4A", "The mistake is in Raft. Run `hunt 3` to find it."),
     (&["disk-size"], "at most 0 ", "4A", "Take no snapshot while `maxraftstate` is -1."),
     (

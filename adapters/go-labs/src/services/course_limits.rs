@@ -140,6 +140,8 @@ fn waiting_calls(builder: &mut PlanBuilder) -> Plan {
 fn minority_waits(builder: &mut PlanBuilder) -> Plan {
     let mut plan = waiting_calls(builder);
     plan.wait_leader(Selector::bound("old").not()).sleep(SECOND);
+    // As in the course, only the calls under test wait at the old leader.
+    plan.act(Action::CutClient { client: 1, from: Selector::bound("old") });
     run(&mut plan, 1, [CounterOp::ExpectWaiting, CounterOp::Increment(1)]).connect(All);
     run(&mut plan, 1, [CounterOp::ExpectReturns(SECOND)]);
     plan

@@ -31,8 +31,8 @@ pub const SAME_ORDER: CheckInfo = CheckInfo::external(
     "All replicas execute the same operations in the same order, and each submitted operation at \
      most once",
     "Figure 3, State Machine Safety; the course, part 4A",
-    "Only the order of the log may decide what a replica executes. Execute each command that Raft \
-     delivers, and nothing else. A snapshot must contain exactly the commands up to its index.",
+    "Follow what this replica was given last, from the leader's log through its own Raft to its \
+     state machine. `debug` shows all three as they were when the check failed.",
 );
 
 pub const SUBMIT_RESULT: CheckInfo = CheckInfo::external(
@@ -40,8 +40,8 @@ pub const SUBMIT_RESULT: CheckInfo = CheckInfo::external(
     "`submit` returns the result of its own operation, or else `WrongLeader`. A leader without \
      faults returns the result",
     "§8; the course, part 4A",
-    "The index from `start` is not final: a later leader can put another command there. Give each \
-     call an id that is unique across servers and restarts, and compare it.",
+    "Compare the command that this call has put into the log with the one that was executed at its \
+     index. A later leader can have put another command there.",
 );
 
 pub const SUBMIT_RETURNS: CheckInfo = CheckInfo::external(

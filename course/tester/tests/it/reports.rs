@@ -120,3 +120,19 @@ fn the_arrow_is_in_the_service_and_not_in_its_raft() {
         assert_eq!(excerpt.map(|it| it.file), Some(format!("course/solution/src/{file}")));
     }
 }
+
+#[test]
+fn the_key_events_have_the_transactions_that_the_violation_names() {
+    let run = first_failure(solution::submission(), "5d-txn-contention", "commit-without-all-votes");
+    let detail = &run.violation.as_ref().unwrap().detail;
+    let name = detail.split([' ', ',', '\n']).find(|it| it.starts_with("tx")).expect(detail);
+    let events = key_events(&run);
+    assert!(events.iter().any(|it| it.contains(&format!(" {name}:"))), "{detail}: {events:#?}");
+}
+
+#[test]
+fn a_clerk_whose_attempts_fail_at_once_is_shown_in_its_last_call() {
+    let run = first_failure(solution::submission(), "5d-txn-basic", "aborts-across-groups");
+    let blocked = sim::timeline::threads::blocked(&run).concat();
+    assert!(blocked.contains("TxnCoordinator::") && blocked.contains("last call"), "{blocked}");
+}

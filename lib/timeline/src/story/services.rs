@@ -37,6 +37,11 @@ pub(super) fn threads(timeline: &Timeline, violation: &FailedCheck) -> Option<Ve
     let run = ServiceRun { timeline, horizon: horizon_of(timeline, violation) };
     let operations = operations_of(timeline, violation);
     let mut threads = Vec::from_iter(operations.iter().map(|invoked| run.attempts(*invoked)));
+    for invoked in named_operations(timeline, violation, &operations) {
+        let end = (invoked..events.len())
+            .find(|at| (events[*at].kind, events[*at].cause) == (EventKind::Return, Some(invoked)));
+        threads.push([vec![end.unwrap_or(invoked)], run.attempts(invoked)].concat());
+    }
     threads.push(claims_of(timeline, violation));
     let shard = shard_of(violation);
     threads.extend(shard.map(|shard| run.moves_of(shard)).into_iter().flatten());
@@ -58,6 +63,26 @@ pub(super) fn threads(timeline: &Timeline, violation: &FailedCheck) -> Option<Ve
     threads.insert(0, effects_of(timeline, answers.copied()));
     threads.extend(run.fates(&servers));
     Some(threads)
+}
+
+/// The invocations of the transactions that a violation names, and of the writes of the values
+/// that it quotes.
+fn named_operations(timeline: &Timeline, violation: &FailedCheck, known: &[usize]) -> Vec<usize> {
+    let events = &timeline.events[..violation.event];
+    let invocation_with = |words: String| {
+        events.iter().position(|it| it.kind == EventKind::Invoke && it.text.contains(&words))
+    };
+    let is_transaction =
+        |it: &&str| it.strip_prefix("tx").is_some_and(|it| it.parse::<u64>().is_ok());
+    let words = violation.detail.split(|letter: char| !letter.is_alphanumeric());
+    let transactions = words.filter(is_transaction).map(|name| format!(" {name}:"));
+    // The first quotation is the key.
+    let mut quoted = violation.detail.split('"').skip(1).step_by(2);
+    let key = quoted.next().unwrap_or_default();
+    let values = quoted.filter(|it| *it != key).map(|value| format!("\"{key}\" \"{value}\""));
+    let mut seen = BTreeSet::from_iter(known.iter().copied());
+    let found = transactions.chain(values).filter_map(invocation_with);
+    found.filter(|at| seen.insert(*at)).take(2).collect()
 }
 
 /// For each answer: a change of the service's fields while its server worked on it. The line that

@@ -9,8 +9,8 @@ pub(super) static INFO: CheckInfo = CheckInfo {
                including client sessions",
     source: "§2: replicated state machines compute identical copies of the same state; §8 for \
              sessions",
-    lesson: "A command must depend only on the state and on its own bytes. Look for a clock, a \
-             random number, the order of a hash map, or a field that the snapshot leaves out.",
+    lesson: "Start from the fields that differ, and ask what this server did differently: another \
+             result of a command, or a state that it has restored. `debug --at` shows it earlier.",
     watches: &[FactKind::State],
     when: When::Before,
     needs: Needs::Nothing,

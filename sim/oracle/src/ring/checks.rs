@@ -93,7 +93,7 @@ pub const RING_CHECKS: &[CheckInfo] = &[
          member counts as dead, all moves have ended, and no tombstone is left",
         "Dynamo §4.6 to §4.8",
         "Without clients there is no read repair, so gossip, handoff and anti-entropy must finish \
-         the work. Equal objects need equal digests, whichever way they have arrived.",
+         the work. Find which of them the named server still waits for, and its last message.",
     ),
     check(
         "acked-copy-retained",

@@ -33,7 +33,7 @@ use std::any::Any;
 /// The checks that fail because something has not happened in time.
 const TIMEOUTS: &str = "agreement availability client-availability convergence deadlock \
     job-finishes never-ends operation-returns progress quorum-answers replica-convergence \
-    request-answered service submit-returns worker-exits";
+    request-answered service speed submit-returns worker-exits";
 
 /// The observer of a run. It has one type for all protocols, so that any task can find it.
 pub struct Monitor(pub Box<dyn ProtocolMonitor>);
