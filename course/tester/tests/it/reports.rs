@@ -123,7 +123,8 @@ fn the_arrow_is_in_the_service_and_not_in_its_raft() {
 
 #[test]
 fn the_key_events_have_the_transactions_that_the_violation_names() {
-    let run = first_failure(solution::submission(), "5d-txn-contention", "commit-without-all-votes");
+    let run =
+        first_failure(solution::submission(), "5d-txn-contention", "commit-without-all-votes");
     let detail = &run.violation.as_ref().unwrap().detail;
     let name = detail.split([' ', ',', '\n']).find(|it| it.starts_with("tx")).expect(detail);
     let events = key_events(&run);

@@ -52,7 +52,12 @@ pub(super) fn stubborn_clerk(timeline: &Timeline, violation: &FailedCheck) -> Op
         event.lane == leader
             && (event.changes.contains(&StateChange::Forget) || event.sets("role").is_some())
     };
+    // A clerk that calls all servers at once may still be waiting for the leader.
+    let exchange = events[invoked..]
+        .iter()
+        .rfind(|it| it.lane == leader && peer_of(timeline, it) == Some(client));
     if election > since
+        || exchange.is_some_and(|it| it.kind == EventKind::Receive)
         || called.contains(&leader)
         || (election + 1..events.len()).any(ends_its_term)
     {

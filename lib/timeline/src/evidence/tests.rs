@@ -160,6 +160,10 @@ fn a_clerk_is_stubborn_only_if_it_avoids_the_leader_or_sends_its_key_to_a_wrong_
     assert!(lesson_for("group 2", r#"S1 Get, Key:"k""#).contains("calls only group 1"));
     assert_eq!(lesson_for("group 1", r#"S1 Get, Key:"k""#), "");
     assert_eq!(lesson_for("group 2", r#"S1 Get, Key:"current""#), "");
+
+    let calls = "\nC1 > S2 Get".repeat(30);
+    let script = format!("S1 leads T1\nC1 invokes get \"k\"\nC1 > S1 Get{calls}");
+    assert_eq!(verdict(&run("availability", "an operation on `k`", &script)).1, "");
 }
 
 #[test]
