@@ -486,7 +486,7 @@ pub trait Observer: Any + Send {
     }
 
     /// The run ends. Returns whether its nodes are to be [inspected](Observer::inspected).
-    fn wants_inspection(&mut self) -> Option<super::InspectedThreads> {
+    fn wants_inspection(&mut self, _ending: &super::Ending) -> Option<super::InspectedThreads> {
         None
     }
 

@@ -500,8 +500,8 @@ impl World {
     /// Ends the run.
     pub fn end(&mut self, ending: Ending) {
         if self.ended.is_none() {
+            let threads = self.hook.as_mut().and_then(|hook| hook.wants_inspection(&ending));
             self.ended = Some(ending);
-            let threads = self.hook.as_mut().and_then(|hook| hook.wants_inspection());
             threads.into_iter().for_each(|it| inspection::begin(self, it));
             if let Some(waiter) = self.end_waiter.take() {
                 waiter.wake();

@@ -43,16 +43,16 @@ const OF_ALL_LABS: &[Advice] = &[
         &["speed"],
         "",
         "4A",
-        "Time is simulated, so only waiting counts. Follow one put and find the gap: a `Start` \
-         that leaves its entry to the next heartbeat, a loop that polls, or a clerk that searches \
-         for the leader each time.",
+        "Time is simulated, so only waiting counts. Follow one put through the trace, and find the \
+         gap. Does its entry leave the leader at once, and does the answer follow its commit at \
+         once?",
     ),
     (
         &["deadlock"],
         "from `applyCh`",
         "4A",
-        "Find the goroutine that reads `applyCh`. If it sends a result, the handler may have \
-         stopped waiting: give that channel a buffer. If it waits for a lock, find the holder.",
+        "Find the goroutine that reads `applyCh`, and what it waits for. If that is a lock, find \
+         its holder.",
     ),
     (
         &["lab-interface"],

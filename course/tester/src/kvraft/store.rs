@@ -19,9 +19,8 @@ pub const SPEED: CheckInfo = CheckInfo::external(
     "speed",
     "Without faults, one client completes at least three puts in each heartbeat interval",
     "the course, part 4B",
-    "Time is simulated, so only waiting makes a put slow. Follow one put through the trace and \
-     find the gap: a leader that sends entries only with heartbeats, a loop that polls, or a clerk \
-     that sleeps or searches for the leader each time.",
+    "Time is simulated, so only waiting counts. Follow one put through the trace, and find the \
+     gap. Does its entry leave the leader at once, and does the answer follow its commit at once?",
 );
 
 const PUTS_PER_HEARTBEAT: u32 = 3;

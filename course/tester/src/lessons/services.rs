@@ -17,9 +17,8 @@ pub const LESSONS: &[Lesson] = &[
     lesson(
         "panic",
         "2"..="5D",
-        "Look at the line given in the message, then at this node's last events. Usually an \
-         `unwrap` or an index relies on an assumption that a lost, delayed or duplicate message \
-         breaks.",
+        "The message has the line that panics. The mistake can also be in a caller, or in code \
+         that has changed the data before.",
     )
     .property("Your code does not panic")
     .source("the assertions of your code, and of the types that it uses"),
@@ -81,8 +80,7 @@ pub const LESSONS: &[Lesson] = &[
     lesson(
         "message-count",
         "4A"..="5D",
-        "Find the message that repeats. A clerk should remember the leader, and pause after it \
-         has tried all servers.",
+        "Find the message that repeats, and what makes its sender send it again.",
     )
     .source("the limits of this test"),
     lesson(

@@ -20,10 +20,8 @@ pub const STEP_EFFECT: CheckInfo = CheckInfo::external(
     "A group serves a shard, with its latest values and versions, from the install until the \
      freeze. A repeated step changes nothing",
     "the course, part 5A: the states of a shard",
-    "A retry or a slow network can deliver a step again, even after later moves. Keep the number \
-     of each shard's latest move, even after a delete and in the snapshot. Accept a freeze or an \
-     install only with a greater number, and a delete only with the same number. A frozen shard \
-     refuses gets and puts, but returns its content to a repeated freeze.",
+    "Follow each freeze, install and delete of this shard, with its number. A step can arrive \
+     again, even after later moves. `debug --at` shows what the group has stored after each.",
 );
 
 const SHARD: usize = 7;

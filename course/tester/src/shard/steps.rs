@@ -26,9 +26,8 @@ pub const ONE_WINNER: CheckInfo = CheckInfo::external(
     "one-winner",
     "All shards that move under one number follow one configuration",
     "the course, part 5C",
-    "Two controllers believe that they have won this number. Never replace a next configuration \
-     that has your number or a greater one. After `Version`, return. After `Maybe`, read the key, \
-     and compare the whole configuration: the rival's has the same number.",
+    "Two controllers have moved shards under this number. Find their puts of the next \
+     configuration, and what each did with the result of its own.",
 );
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -25,7 +25,7 @@ pub const RANGE_ATOMIC: CheckInfo = CheckInfo::external(
      had completed before this put began",
     "Herlihy and Wing, Linearizability (1990); the course, part 5D",
     "Even if each entry in the result is recent enough, the entries may never have existed at the \
-     same time. Read the whole range in one step on one server, with no `await` between keys.",
+     same time. Find the answers from which the result was made.",
 );
 
 type KeyVersions = BTreeMap<String, Version>;

@@ -81,8 +81,7 @@ pub const RUNNER_CHECKS: &[CheckInfo] = &[
                    session was evicted. Operations succeed where the plan expects that",
         source: "the course, parts 3A and 4B: a clerk keeps trying; §8",
         lesson: "A history in which every operation fails is linearizable, and useless. Find the \
-                 last response to this client, and ask why the clerk did not try again: at \
-                 another server, at another group, or with a new session.",
+                 last request of this client, and follow it to its server and back.",
         watches: &[],
         when: When::After,
         needs: Needs::Nothing,
@@ -168,9 +167,8 @@ pub const RUNNER_CHECKS: &[CheckInfo] = &[
                    copies that another group still needs. It deletes a copy soon after the other \
                    group has installed the shard",
         source: "the course, part 4B, challenge 1",
-        lesson: "Shards keep moving, so old copies add up. The new owner must tell the old owner \
-                 that it has installed the shard, and must resend this message until the old owner \
-                 confirms it, even after a crash.",
+        lesson: "Shards keep moving, so old copies add up. `debug` shows what the server still \
+                 stores. Follow the steps of that shard's last move in the trace.",
         watches: &[],
         when: When::After,
         needs: Needs::Nothing,
@@ -181,8 +179,8 @@ pub const RUNNER_CHECKS: &[CheckInfo] = &[
                    for other shards",
         source: "the course, part 4B, challenge 2: unaffected shards are served during a \
                  configuration change",
-        lesson: "Decide for each shard whether an operation can be executed. One status for the \
-                 whole group stops shards that the configuration change does not affect.",
+        lesson: "Find the last answer about this shard. `debug --at` with that event shows the \
+                 status that the group had for it.",
         watches: &[],
         when: When::After,
         needs: Needs::Log,

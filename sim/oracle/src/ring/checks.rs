@@ -35,8 +35,8 @@ pub const RING_CHECKS: &[CheckInfo] = &[
         "no-false-domination",
         "A server replaces a value only by a write that has seen it, except for last-writer-wins",
         "Almeida et al., Scalable and Accurate Causality Tracking for Eventually Consistent Stores",
-        "Two writes through one server can be concurrent, and so can a repair and a write. Merge \
-         every object that arrives, and drop only the siblings that the client's context covers.",
+        "Find the event in which the server has lost the value, and compare the context of the new \
+         write with the value's dot.",
     ),
     check(
         "no-false-conflict",
@@ -50,15 +50,15 @@ pub const RING_CHECKS: &[CheckInfo] = &[
         "no-phantom",
         "Each value was written to its key by a client, and that write was not refused",
         "Lamport, On Interprocess Communication",
-        "A server may refuse a write only if no copy of it exists. After it has stored or \
-         forwarded the write, a timeout means that the outcome is unknown.",
+        "Follow this write from its client to the first server that has stored it, and compare \
+         that with the answer that the client got.",
     ),
     check(
         "unique-dots",
         "Each write has one dot, and no two writes of a key have the same dot",
         "Almeida et al., Scalable and Accurate Causality Tracking for Eventually Consistent Stores",
-        "Replicas drop a write whose dot they have seen. A server that may have forgotten its \
-         dots needs a new identity, and a duplicated request must not get a second dot.",
+        "Replicas drop a write whose dot they have seen. Find the events that have given out this \
+         dot, and what has happened to their server between them.",
     ),
     check(
         "regular-register",
@@ -75,9 +75,8 @@ pub const RING_CHECKS: &[CheckInfo] = &[
         "In the end, no value is left that an acknowledged write or delete has seen. This holds \
          while fewer than W disks are lost, and the ring detects each disk that is an old copy",
         "Dynamo §4.4; Cassandra's documentation of tombstones",
-        "A tombstone can be removed only when no copy of the deleted value remains, whether on a \
-         replica that is down, in a hint or in a message. With last-writer-wins, a write's \
-         timestamp must exceed every timestamp it has seen.",
+        "Find the server that has kept the old value, and follow the later write or delete on its \
+         way there. Then follow the old value to the others.",
     ),
     check(
         "placement",
@@ -92,8 +91,8 @@ pub const RING_CHECKS: &[CheckInfo] = &[
          homes, with equal values and version vectors. Merkle roots and member tables agree, no \
          member counts as dead, all moves have ended, and no tombstone is left",
         "Dynamo §4.6 to §4.8",
-        "Without clients there is no read repair, so gossip, handoff and anti-entropy must finish \
-         the work. Find which of them the named server still waits for, and its last message.",
+        "Start from what the message names. `debug` shows what each server stores, and the trace \
+         shows what they have last told each other about it.",
     ),
     check(
         "acked-copy-retained",

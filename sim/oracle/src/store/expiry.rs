@@ -26,9 +26,8 @@ pub(crate) static INFO: CheckInfo = CheckInfo {
                in a leader's clock. Without faults, it expires at most a second late on the \
                slowest clock. A store with no TTLs receives no ticks",
     source: "this program: what a time to live promises",
-    lesson: "A client may hold a lock for as long as its key lives, so a leader may only count \
-             time that it measured itself. It must count each interval once and distrust unusually \
-             long ones. Find the tick that advanced the clock too far, or ask why ticks stopped.",
+    lesson: "A client may hold a lock for as long as its key lives. Compare the key's deadline \
+             with the ticks in the log, and those with the time that has passed.",
     watches: &[],
     when: When::Before,
     needs: Needs::Log,

@@ -18,9 +18,8 @@ pub(crate) static INFO: CheckInfo = CheckInfo {
                an older state than before",
     source: "this program: what a stale read promises; Terry et al., Session Guarantees: monotonic \
              reads",
-    lesson: "Even a stale read must reflect the log. A restarted server begins with an older state \
-             than it had before, so it must not answer until it has caught up with its leader \
-             once.",
+    lesson: "Even a stale read must reflect the log. `debug --at` with the event of the answer \
+             shows how far its server had come, and its state.",
     watches: &[],
     when: When::Before,
     needs: Needs::Log,

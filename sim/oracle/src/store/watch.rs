@@ -22,9 +22,8 @@ pub(crate) static INFO: CheckInfo = CheckInfo {
     property: "A watcher receives each change to keys with its prefix once, in log order. A store \
                refuses a watcher if and only if it no longer keeps all the requested changes",
     source: "this program: what a watch promises",
-    lesson: "A watcher can resume at any leader, or at the shard's next owner. The revision and \
-             recent changes are therefore replicated state, which must be included in snapshots \
-             and move with the shard.",
+    lesson: "Find the last change that the watcher got correctly, and the server that sent the \
+             next answer. `debug --at` with that event shows the changes that it had.",
     watches: &[],
     when: When::Before,
     needs: Needs::Log,

@@ -22,7 +22,7 @@ pub use waiters::Interest;
 
 use crate::Record;
 use labrpc::inspection::StateMark;
-use labrpc::sim::{EventTime, Observed, Observer, SimCommand, SimHandle, View};
+use labrpc::sim::{Ending, EventTime, Observed, Observer, SimCommand, SimHandle, View};
 use labrpc::sim::{InspectedThreads, Inspection};
 use labrpc::{NodeId, SourceLine};
 use sim_model::checks::ViolationFacts;
@@ -33,7 +33,7 @@ use std::any::Any;
 /// The checks that fail because something has not happened in time.
 const TIMEOUTS: &str = "agreement availability client-availability convergence deadlock \
     job-finishes never-ends operation-returns progress quorum-answers replica-convergence \
-    request-answered service speed submit-returns worker-exits";
+    request-answered service shard-available speed submit-returns watch-timely worker-exits";
 
 /// The observer of a run. It has one type for all protocols, so that any task can find it.
 pub struct Monitor(pub Box<dyn ProtocolMonitor>);
@@ -77,14 +77,19 @@ impl Observer for Monitor {
         ledger.record == Record::AtMark(recording.marks.len() - 1)
     }
 
-    fn wants_inspection(&mut self) -> Option<InspectedThreads> {
+    fn wants_inspection(&mut self, ending: &Ending) -> Option<InspectedThreads> {
         let ledger = self.0.ledger();
         ledger.recording.as_ref()?;
-        let is_timeout = |it: &Violation| TIMEOUTS.split(' ').any(|check| check == it.check);
+        let is_timeout = |it: &Violation| {
+            let is_flood = it.check == "message-count" && it.detail.contains(" in a second");
+            is_flood || TIMEOUTS.split(' ').any(|check| check == it.check)
+        };
         let is_inspected = matches!(ledger.record, Record::Inspected(_) | Record::AtMark(_));
         let has_guests = ledger.system.module().is_some();
-        (is_inspected || ledger.violation.as_ref().is_some_and(is_timeout))
-            .then_some(if has_guests { InspectedThreads::Shown } else { InspectedThreads::Tasks })
+        (is_inspected
+            || matches!(ending, Ending::Budget(_))
+            || ledger.violation.as_ref().is_some_and(is_timeout))
+        .then_some(if has_guests { InspectedThreads::Shown } else { InspectedThreads::Tasks })
     }
 
     fn inspected(&mut self, inspection: Inspection) {

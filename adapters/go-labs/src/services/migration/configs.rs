@@ -11,9 +11,9 @@ pub(super) const CONFIG_SEQUENCE: &CheckInfo = &CheckInfo::external(
     "Each number stands for one configuration, which follows from the one before it by one change \
      of a client. The latest configuration includes each change that has returned",
     "the course until 2024, the controller",
-    "If a configuration has changed, either two of them share a map, or the replicas differ, \
-     because they range over a map. If a change is missing or repeated, check the ids of requests. A \
-     repeated `Query` needs its result too, and `Groups` includes the groups without a shard.",
+    "Find the first wrong configuration among the key events, and the request that should have led \
+     to it. `debug --at` with that event shows whether the server has stored it wrongly, or has \
+     only answered wrongly.",
 );
 
 pub(super) const CONFIG_BALANCE: &CheckInfo = &CheckInfo::external(
@@ -21,10 +21,9 @@ pub(super) const CONFIG_BALANCE: &CheckInfo = &CheckInfo::external(
     "After a join or a leave, each shard has a group, and the groups differ by at most one shard. \
      No shard moves between groups that had their shares already",
     "the course until 2024, the controller",
-    "Compute the share of each group first, and give the larger shares to the groups that have \
-     most. Then move only the surplus. There can be more groups than shards. If the leader has \
-     changed between the two configurations, the replicas may differ: do not range over a map. \
-     The text of the lab demands the fewest moves, even where its tests miss a needless one.",
+    "Compare this configuration with the one before it, and work out the fewest moves by hand. The \
+     text of the lab demands those, even where its tests miss a needless one. `debug` shows what \
+     each replica has computed.",
 );
 
 pub(super) type Gid = u32;
