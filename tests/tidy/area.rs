@@ -186,6 +186,7 @@ const AREAS: &[Area] = &[
             "sim/library/src/",
             "sim/model/src/",
             "sim/oracle/src/",
+            "sim/posix/src/",
             "sim/runner/src/",
             "sim/scenarios/src/",
             "sim/streams/src/",

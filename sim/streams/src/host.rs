@@ -265,6 +265,16 @@ impl ByteStream {
         })?
     }
 
+    /// Wakes the task at the next arrival, even if earlier bytes are unread. Returns whether the
+    /// stream has ended.
+    pub fn watch_input(&self, context: &Context<'_>) -> bool {
+        let watch = |ConnectionEnd { input, .. }: &mut ConnectionEnd| {
+            input.reader = Some(context.waker().clone());
+            input.has_ended
+        };
+        self.with(watch).unwrap_or(true)
+    }
+
     /// The number of bytes that can be written, once the connection exists.
     pub fn poll_writable(&self, context: &Context<'_>) -> Poll<Result<usize, StreamError>> {
         self.with(|ConnectionEnd { output, error, is_established, .. }| match *error {

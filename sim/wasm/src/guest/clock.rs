@@ -2,14 +2,13 @@
 
 use super::GuestSetup;
 use labrpc::{Env, Time};
+use sim_posix::EPOCH;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 const WALL_CLOCK: u32 = 0;
-/// 2026-01-01 in Unix time.
-pub(super) const EPOCH: Duration = Duration::from_secs(1_767_225_600);
 /// The monotonic clock at the start. Go refuses a clock that shows 0.
 const UPTIME: u64 = 1_000_000_000;
 /// A guest that reads a clock this often without a wait seems to wait for the clock itself.

@@ -2,11 +2,10 @@
 
 use super::failure::GuestStop;
 use super::imports::{CallFailure, OWN, define, parts};
-use super::memory::{Errno, WasiResult};
-use super::sockets::Pollable;
 use super::{GuestEnd, GuestHost};
 use futures::channel::oneshot;
 use labrpc::lock;
+use sim_posix::{CallResult, Errno, Pollable};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use wasmtime::{Caller, Linker, Result};

@@ -1,14 +1,12 @@
 //! The functions of WASI by name. All others, such as those for links, return an error.
 
 use super::failure::GuestStop;
-use super::files::{DEVICE, ROOT, file_type, is_negative};
-use super::memory::{Errno, GuestMemory, WasiResult};
-use super::paths::APPEND;
-use super::sockets::SOCKET;
 use super::streams::device;
 use super::{GuestHost, control, machine, probes};
 use labrpc::Time;
 use rand::RngCore;
+use sim_posix::{APPEND, CallResult, DEVICE, DirectoryEntry, Errno, GuestMemory, LongMapping};
+use sim_posix::{ROOT, SOCKET, file_type, is_negative};
 use wasmtime::{Caller, ExternType, InstancePre, Linker, Module, Result, Val};
 
 pub(super) const WASI: &str = "wasi_snapshot_preview1";
@@ -71,6 +69,12 @@ impl From<Errno> for CallFailure {
     }
 }
 
+impl From<LongMapping> for CallFailure {
+    fn from(LongMapping(file, limit): LongMapping) -> CallFailure {
+        CallFailure::Stop(GuestStop::LongMapping(file, limit))
+    }
+}
+
 pub(super) fn parts<'a>(
     caller: &'a mut Caller<'_, GuestHost>,
 ) -> (GuestMemory<'a>, &'a mut GuestHost) {
@@ -109,7 +113,7 @@ macro_rules! define {
                         // Only an exclusive reference to the host is `Send`.
                         let $host = &mut **$host;
                         $host.files.follow_others()?;
-                        let outcome: WasiResult = $body;
+                        let outcome: CallResult = $body;
                         outcome.map_err(CallFailure::Errno)
                     };
                     let outcome = super::inspection::unless_stuck(std::pin::pin!(outcome)).await;
@@ -118,7 +122,7 @@ macro_rules! define {
                     };
                     $host.files.stamp(|| $host.clock.wall_time());
                     let refreshed = $host.files.refresh_mappings($memory);
-                    let outcome = refreshed.map_err(CallFailure::Stop).and(outcome);
+                    let outcome = refreshed.map_err(CallFailure::from).and(outcome);
                     let (touched, now) = ($memory.touched, $host.env.now());
                     if now > before {
                         $host.clock.resume(now);
@@ -215,7 +219,12 @@ fn transfers(linker: &mut Linker<GuestHost>) -> Result<()> {
             memory.put_size(out, len)
         }
         fd_readdir(directory: u32, at: u32, room: u32, skipped: u64, out: u32) {
-            let mut entries = host.files.entries(directory, skipped)?;
+            let mut entries = Vec::new();
+            for (entry, nth) in host.files.entries(directory, skipped)?.iter().zip(1..) {
+                let DirectoryEntry { name, inode, kind } = entry;
+                let head = [skipped + nth, *inode, name.len() as u64 | kind << 32];
+                entries.extend(head.into_iter().flat_map(u64::to_le_bytes).chain(name.bytes()));
+            }
             entries.truncate(room as usize);
             memory.put(at, &entries).and_then(|()| memory.put_size(out, entries.len()))
         }
@@ -331,7 +340,7 @@ fn paths(linker: &mut Linker<GuestHost>) -> Result<()> {
 }
 
 impl GuestHost {
-    async fn read(&mut self, file: u32, into: &mut [u8]) -> WasiResult<usize> {
+    async fn read(&mut self, file: u32, into: &mut [u8]) -> CallResult<usize> {
         if self.sockets.has(file) {
             return self.sockets.read(file, into);
         } else if !self.streams.is_input(file) {
@@ -344,7 +353,7 @@ impl GuestHost {
         Ok(self.streams.input.read(into))
     }
 
-    async fn sync(&mut self, memory: &mut GuestMemory<'_>, file: u32) -> WasiResult {
+    async fn sync(&mut self, memory: &mut GuestMemory<'_>, file: u32) -> CallResult {
         if self.sockets.has(file) {
             return Err(Errno::Invalid);
         }
@@ -353,7 +362,7 @@ impl GuestHost {
         self.files.sync(file).await.inspect_err(|_| self.files.write_back(memory))
     }
 
-    fn check_offset(&self, file: u32, offset: u64) -> WasiResult {
+    fn check_offset(&self, file: u32, offset: u64) -> CallResult {
         if is_negative(offset) {
             Err(Errno::Invalid)
         } else if self.sockets.has(file) {
@@ -363,7 +372,7 @@ impl GuestHost {
         }
     }
 
-    fn type_and_flags(&mut self, file: u32) -> WasiResult<(u64, u32)> {
+    fn type_and_flags(&mut self, file: u32) -> CallResult<(u64, u32)> {
         if self.sockets.has(file) {
             return Ok((SOCKET, NONBLOCK));
         } else if self.streams.has(file) {

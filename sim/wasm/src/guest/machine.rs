@@ -1,12 +1,10 @@
 //! What an ordinary server needs beyond WASI: sockets, names, locks, mappings, and a sync for which
 //! only one goroutine waits. The Go files in `posix` import these functions.
 
-use super::files::ROOT;
 use super::imports::{CallFailure, OWN, WASI, define};
-use super::memory::{Errno, GuestMemory, WasiResult};
-use super::sockets::Pollable;
-use super::{DiskSharing, FileMetadata, GuestHost, OutputReader, ProcessControl};
+use super::{GuestHost, OutputReader, ProcessControl};
 use labrpc::{NodeId, Time};
+use sim_posix::{CallResult, DiskSharing, Errno, FileMetadata, GuestMemory, Pollable};
 use sim_streams::{Ipv4Addr, SocketAddrV4, StreamHost};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -64,7 +62,7 @@ impl GuestHost {
         visits.reports >= REPORTS_OF_LOOP
     }
 
-    fn machine(&self) -> WasiResult<&GuestMachine> {
+    fn machine(&self) -> CallResult<&GuestMachine> {
         self.machine.as_ref().ok_or(Errno::NotImplemented)
     }
 
@@ -82,7 +80,7 @@ impl GuestHost {
         100_000 * starts + 100 * self.env.boot().0 + self.env.id().0
     }
 
-    fn resolve_name(&self, name: &[u8]) -> WasiResult<Ipv4Addr> {
+    fn resolve_name(&self, name: &[u8]) -> CallResult<Ipv4Addr> {
         let is = |known: &str| name.eq_ignore_ascii_case(known.as_bytes());
         let machine = self.machine()?;
         let node = match machine.hosts.iter().find(|it| is(&it.0)) {
@@ -94,29 +92,8 @@ impl GuestHost {
         machine.streams.look_up(node).ok_or(Errno::Again)
     }
 
-    /// The address behind the name of a Unix socket. A name that begins with `@` has no file.
-    async fn unix_address(&mut self, name: &[u8], listens: bool) -> WasiResult<SocketAddrV4> {
-        let network = self.machine()?.streams.clone();
-        if name.starts_with(b"@") {
-            let name = String::from_utf8_lossy(name);
-            let address =
-                if listens { network.bind_name(&name) } else { network.look_up_name(&name) };
-            return Ok(address?);
-        }
-        let path = self.files.resolve(ROOT, name)?;
-        if listens {
-            return self.files.create_socket(&path, &network).await;
-        }
-        match self.files.find(&path) {
-            Ok(name) => self.files.socket_at(&name).ok_or(Errno::ConnectionRefused),
-            // The file may be on the disk of another node.
-            Err(_) if network.shares_localhost() => Ok(network.look_up_name(&path)?),
-            Err(missing) => Err(missing),
-        }
-    }
-
     /// Returns a descriptor that is ready when the sync has ended.
-    fn begin_sync(&mut self, memory: &mut GuestMemory<'_>, name: String) -> WasiResult<usize> {
+    fn begin_sync(&mut self, memory: &mut GuestMemory<'_>, name: String) -> CallResult<usize> {
         let sync = match self.files.prepare_sync(memory, &name) {
             Ok(()) => Pollable::Pending(Box::pin(self.files.sync_name(Ok(name)))),
             failed => Pollable::Finished(failed),
@@ -159,7 +136,9 @@ pub(super) fn define_sockets(linker: &mut Linker<GuestHost>) -> Result<()> {
             memory.put(out, &ip.octets())
         }
         unix_address(at: u32, len: u32, listens: u32, out: u32) {
-            let address = host.unix_address(memory.slice(at, len)?, listens != 0).await?;
+            let network = host.machine()?.streams.clone();
+            let name = memory.slice(at, len)?;
+            let address = host.files.unix_address(&network, name, listens != 0).await?;
             memory.put_words(out, [address_word(address)])
         }
         socket(out: u32) {

@@ -4,19 +4,12 @@ mod channel;
 mod clock;
 mod control;
 mod failure;
-mod files;
 mod goroutines;
 mod imports;
 mod inspection;
 mod machine;
-mod mappings;
-mod memory;
-mod metadata;
-mod paths;
 mod poll;
 mod probes;
-mod sharing;
-mod sockets;
 mod streams;
 
 pub use channel::{GuestChannel, GuestFrame, GuestInput};
@@ -25,15 +18,15 @@ pub use failure::{ENDLESS_LOOP, GUEST_CHECKS, GuestFailure, MEMORY_LIMIT};
 pub use imports::link;
 pub(crate) use inspection::with_inspection_exports;
 pub use machine::GuestMachine;
-pub use metadata::FileMetadata;
 pub use probes::{DATA_RACE, GuestProbes};
-pub use sharing::DiskSharing;
+pub use sim_posix::{DiskSharing, FileMetadata};
 pub use streams::OutputReader;
 
 use bytes::Bytes;
 use failure::{GuestStop, LastWords};
 use labrpc::{Env, Rng};
 use sim_model::checks::ViolationFacts;
+use sim_posix::{GuestFiles, GuestMemory, GuestSockets, WriteMode};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use wasmtime::{InstancePre, Memory, Store};
@@ -82,8 +75,8 @@ pub struct GuestHost {
     entropy: Rng,
     clock: clock::GuestClock,
     streams: streams::GuestStreams,
-    files: files::GuestFiles,
-    sockets: sockets::GuestSockets,
+    files: GuestFiles,
+    sockets: GuestSockets,
     machine: Option<GuestMachine>,
     lock_visits: BTreeMap<u32, machine::LockVisits>,
     /// What the guest has asked for, although it is not simulated.
@@ -119,6 +112,12 @@ pub async fn run(
     if machine.is_some() {
         clock.make_readings_distinct();
     }
+    let metadata = machine.as_ref().map(|it| it.metadata.clone()).unwrap_or_default();
+    let sharing = machine.as_ref().and_then(|it| it.sharing.as_ref());
+    let mut files = GuestFiles::new(&env, room as u64, metadata, sharing);
+    if machine.as_ref().is_some_and(|it| it.has_typical_disk) {
+        files.writes = WriteMode::Pages;
+    }
     let host = GuestHost {
         clock,
         arguments: [vec!["node".into()], setup.arguments].concat(),
@@ -130,8 +129,8 @@ pub async fn run(
         fuel: FUEL,
         entropy: env.rng(&entropy),
         streams: streams::GuestStreams::new(setup.channel, setup.input, receive, reader),
-        files: files::GuestFiles::new(&env, room as u64, machine.as_ref()),
-        sockets: sockets::GuestSockets::default(),
+        files,
+        sockets: GuestSockets::default(),
         machine,
         lock_visits: BTreeMap::new(),
         unsupported: BTreeSet::new(),
@@ -146,7 +145,7 @@ pub async fn run(
     );
     if let Some(memory) = store.data().memory {
         let (bytes, host) = memory.data_and_store_mut(&mut store);
-        host.files.write_back(&mut memory::GuestMemory::new(bytes));
+        host.files.write_back(&mut GuestMemory::new(bytes));
     }
     // This never returns if the node has crashed in the guest's last step.
     _ = env.disk().list().await;

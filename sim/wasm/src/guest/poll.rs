@@ -1,9 +1,8 @@
 //! Where a guest waits for its channel, sockets and timers, and so lets the simulation continue.
 
 use super::GuestHost;
-use super::memory::{Errno, GuestMemory, WasiResult};
-use super::sockets::SOCKETS;
 use labrpc::Time;
+use sim_posix::{CallResult, Errno, GuestMemory, SOCKETS};
 use std::future::poll_fn;
 use std::pin::pin;
 use std::task::{Context, Poll};
@@ -62,7 +61,7 @@ impl GuestHost {
         memory: &mut GuestMemory<'_>,
         (list, count): (u32, u32),
         events: u32,
-    ) -> WasiResult<usize> {
+    ) -> CallResult<usize> {
         if !(1..=MAX_SUBSCRIPTIONS).contains(&count) {
             return Err(Errno::Invalid);
         }

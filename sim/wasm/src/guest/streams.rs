@@ -3,8 +3,8 @@
 use super::MessageSink;
 use super::channel::{GuestChannel, GuestInput};
 use super::failure::{GuestStop, LastWords};
-use super::sockets::SOCKETS;
 use bytes::BytesMut;
+use sim_posix::{SOCKETS, without_colours};
 use std::sync::Arc;
 
 /// The rest of a longer line of the log is left out, in bytes.
@@ -137,20 +137,4 @@ impl GuestStreams {
             lines => LastWords::Panic(lines),
         }
     }
-}
-
-/// Removes the escape sequences with which a terminal's colours are chosen.
-fn without_colours(line: &str) -> String {
-    let mut parts = line.split("\x1b[");
-    let mut plain = parts.next().unwrap_or_default().to_owned();
-    for part in parts {
-        let after_codes = part.trim_start_matches(|it: char| it.is_ascii_digit() || it == ';');
-        plain.extend(after_codes.strip_prefix('m').map_or(["\x1b[", part], |text| ["", text]));
-    }
-    plain
-}
-
-#[test]
-fn a_log_line_loses_its_colours_and_nothing_else() {
-    assert_eq!(without_colours("[\x1b[1;32mINF\x1b[0m] 5m \x1b[2J"), "[INF] 5m \x1b[2J");
 }

@@ -1,26 +1,33 @@
 //! The paths and directories of a guest, as [names](labrpc::sim::paths) on the simulated disk.
 
-use super::files::{GuestFiles, ORPHAN, OpenEntry, file_type};
-use super::memory::{Errno, WasiResult};
-use super::sharing::NameChange;
-use super::sockets::SOCKET;
+use crate::errors::{CallResult, Errno};
+use crate::files::{GuestFiles, ORPHAN, OpenEntry, ROOT, file_type};
+use crate::sharing::NameChange;
+use crate::sockets::SOCKET;
 use labrpc::DiskError;
 use labrpc::sim::paths::{DiskPaths, PathError, is_directory, renamed};
 use sim_streams::{SocketAddrV4, StreamHost};
 
 const MAX_PATH: usize = 1024;
+const MAX_NAME: usize = 255;
 /// Programs expect these directories, so they need no file.
 const BUILT_IN: &[&str] = &["tmp/"];
 
 /// `oflags`, `fdflags` and `rights` in WASI.
-const CREATE: u32 = 1;
-const ONLY_DIRECTORY: u32 = 2;
-const EXCLUSIVE: u32 = 4;
-const TRUNCATE: u32 = 8;
+pub const CREATE: u32 = 1;
+pub const ONLY_DIRECTORY: u32 = 2;
+pub const EXCLUSIVE: u32 = 4;
+pub const TRUNCATE: u32 = 8;
 pub const APPEND: u32 = 1;
-const SYNC: u32 = 2 | 16;
-const MAY_READ: u64 = 1 << 1;
-const MAY_WRITE: u64 = 1 << 6;
+pub const SYNC: u32 = 2 | 16;
+pub const MAY_READ: u64 = 1 << 1;
+pub const MAY_WRITE: u64 = 1 << 6;
+
+pub struct DirectoryEntry {
+    pub name: String,
+    pub inode: u64,
+    pub kind: u64,
+}
 
 impl From<PathError> for Errno {
     fn from(error: PathError) -> Errno {
@@ -41,28 +48,35 @@ impl GuestFiles {
     }
 
     /// The name that a file at this path has. Its directory must exist.
-    pub fn resolve(&self, base: u32, path: &[u8]) -> WasiResult<String> {
+    pub fn resolve(&self, base: u32, path: &[u8]) -> CallResult<String> {
         let base =
             Some(self.name(base)?).filter(|it| is_directory(it)).ok_or(Errno::NotDirectory)?;
         if base.len() + path.len() > MAX_PATH {
             return Err(Errno::NameTooLong);
         }
+        let path = str::from_utf8(path).or(Err(Errno::Invalid))?;
         let mut parts = Vec::new();
-        for part in base.split('/').chain(str::from_utf8(path).or(Err(Errno::Invalid))?.split('/'))
-        {
+        for part in base.split('/').chain(path.split('/')) {
             match part {
                 "" | "." => {}
-                ".." => _ = parts.pop().ok_or(Errno::NotCapable)?,
+                ".." => {
+                    self.paths().directory(&parts.join("/"))?;
+                    parts.pop().ok_or(Errno::NotCapable)?;
+                }
+                part if part.len() > MAX_NAME => return Err(Errno::NameTooLong),
                 part => parts.push(part),
             }
         }
-        let path = parts.join("/");
-        self.paths().check_parent(&path)?;
-        Ok(path)
+        let resolved = parts.join("/");
+        self.paths().check_parent(&resolved)?;
+        if path.ends_with('/') && self.find(&resolved).is_ok_and(|it| !is_directory(&it)) {
+            return Err(Errno::NotDirectory);
+        }
+        Ok(resolved)
     }
 
     /// The name of the file or the directory at a resolved path.
-    pub fn find(&self, path: &str) -> WasiResult<String> {
+    pub fn find(&self, path: &str) -> CallResult<String> {
         Ok(self.paths().existing(path)?)
     }
 
@@ -72,7 +86,7 @@ impl GuestFiles {
         how: u32,
         rights: u64,
         flags: u32,
-    ) -> WasiResult<u32> {
+    ) -> CallResult<u32> {
         let name = match self.find(&path) {
             Ok(_) if how & (CREATE | EXCLUSIVE) == CREATE | EXCLUSIVE => return Err(Errno::Exists),
             Err(_) if how & CREATE != 0 => self.create(&path).await.map(|()| path)?,
@@ -97,14 +111,14 @@ impl GuestFiles {
         self.add(OpenEntry { name, appends, syncs, is_readable, is_writable, ..Default::default() })
     }
 
-    async fn create(&mut self, name: &str) -> WasiResult {
+    async fn create(&mut self, name: &str) -> CallResult {
         self.disk.append(name, "").await?;
         self.note_creation(name);
         Ok(())
     }
 
     /// Writes a durable file and its directories, unless the file exists.
-    pub fn provide(&self, path: &str, content: &str) -> WasiResult {
+    pub fn provide(&self, path: &str, content: &str) -> CallResult {
         if self.find(path).is_ok() {
             return Ok(());
         }
@@ -125,19 +139,44 @@ impl GuestFiles {
         Ok(self.instant.rename(&draft, path).and_then(|()| self.instant.sync_dir())?)
     }
 
-    pub async fn create_directory(&mut self, path: String) -> WasiResult {
+    pub async fn create_directory(&mut self, path: String) -> CallResult {
         match self.find(&path) {
             Ok(_) => Err(Errno::Exists),
             Err(_) => self.create(&(path + "/")).await,
         }
     }
 
+    /// The address behind the name of a Unix socket. A name that begins with `@` has no file.
+    pub async fn unix_address(
+        &mut self,
+        network: &StreamHost,
+        name: &[u8],
+        listens: bool,
+    ) -> CallResult<SocketAddrV4> {
+        if name.starts_with(b"@") {
+            let name = String::from_utf8_lossy(name);
+            let address =
+                if listens { network.bind_name(&name) } else { network.look_up_name(&name) };
+            return Ok(address?);
+        }
+        let path = self.resolve(ROOT, name)?;
+        if listens {
+            return self.create_socket(&path, network).await;
+        }
+        match self.find(&path) {
+            Ok(name) => self.socket_at(&name).ok_or(Errno::ConnectionRefused),
+            // The file may be on the disk of another node.
+            Err(_) if network.shares_localhost() => Ok(network.look_up_name(&path)?),
+            Err(missing) => Err(missing),
+        }
+    }
+
     /// Like any other file, that of a Unix socket outlives its process.
-    pub async fn create_socket(
+    async fn create_socket(
         &mut self,
         path: &str,
         network: &StreamHost,
-    ) -> WasiResult<SocketAddrV4> {
+    ) -> CallResult<SocketAddrV4> {
         if self.find(path).is_ok() {
             return Err(Errno::AddressInUse);
         }
@@ -147,7 +186,7 @@ impl GuestFiles {
         Ok(address)
     }
 
-    pub async fn remove(&mut self, path: String, as_directory: bool) -> WasiResult {
+    pub async fn remove(&mut self, path: String, as_directory: bool) -> CallResult {
         let name = self.find(&path)?;
         self.paths().check_removal(&name, as_directory)?;
         let copy = self.copy_if_open(&name)?;
@@ -160,7 +199,7 @@ impl GuestFiles {
     }
 
     /// Call this before a name goes. The descriptors of a file continue with a copy of it.
-    fn copy_if_open(&self, name: &str) -> WasiResult<Option<String>> {
+    fn copy_if_open(&self, name: &str) -> CallResult<Option<String>> {
         if is_directory(name) || !self.is_open(name) {
             return Ok(None);
         }
@@ -177,7 +216,7 @@ impl GuestFiles {
         name: &str,
         copy: Option<String>,
         outcome: Result<(), DiskError>,
-    ) -> WasiResult {
+    ) -> CallResult {
         match (&outcome, copy) {
             (Ok(()), Some(copy)) => self.redirect(name, &copy),
             (Ok(()), None) => self.detach_mappings(name),
@@ -187,12 +226,12 @@ impl GuestFiles {
         Ok(outcome?)
     }
 
-    pub(super) fn is_open(&self, name: &str) -> bool {
+    pub fn is_open(&self, name: &str) -> bool {
         self.open.values().any(|entry| entry.name == name)
     }
 
     /// Creates a file to which no path leads, and returns its name.
-    pub(super) fn create_orphan(&self, content: &[u8]) -> WasiResult<String> {
+    pub fn create_orphan(&self, content: &[u8]) -> CallResult<String> {
         let owner = self.sharer.as_ref().map_or(String::new(), |it| format!("{}-", it.node()));
         let name = (0..).map(|nth| format!("{ORPHAN}{owner}{nth}")).find(|it| !self.is_open(it));
         let name = name.expect("few files are open");
@@ -208,7 +247,7 @@ impl GuestFiles {
         self.metadata.rename(from, to);
     }
 
-    pub(super) fn redirect_descriptors(&mut self, from: &str, to: &str) {
+    pub fn redirect_descriptors(&mut self, from: &str, to: &str) {
         self.open.values_mut().filter(|it| it.name == from).for_each(|it| it.name = to.into());
         self.mappings.iter_mut().filter(|it| it.name == from).for_each(|it| it.name = to.into());
     }
@@ -219,7 +258,7 @@ impl GuestFiles {
         self.tell_others(Some(NameChange::Renamed { from: from.into(), to: to.into() }));
     }
 
-    pub async fn rename(&mut self, from: String, to: String) -> WasiResult {
+    pub async fn rename(&mut self, from: String, to: String) -> CallResult {
         let old = self.find(&from)?;
         let Some(new) = self.paths().check_rename(&old, &to)? else { return Ok(()) };
         let copy = self.copy_if_open(&new)?;
@@ -242,12 +281,12 @@ impl GuestFiles {
     }
 
     /// A directory, and everything below it.
-    fn tree(&self, directory: &str) -> WasiResult<Vec<String>> {
+    fn tree(&self, directory: &str) -> CallResult<Vec<String>> {
         Ok([vec![directory.into()], self.paths().below(directory)?].concat())
     }
 
-    /// The entries of a directory as `fd_readdir` returns them, without the first `skipped`.
-    pub fn entries(&mut self, descriptor: u32, skipped: u64) -> WasiResult<Vec<u8>> {
+    /// The entries of a directory, without the first `skipped`.
+    pub fn entries(&mut self, descriptor: u32, skipped: u64) -> CallResult<Vec<DirectoryEntry>> {
         let directory = self.name(descriptor)?.to_owned();
         if !is_directory(&directory) {
             return Err(Errno::NotDirectory);
@@ -257,16 +296,14 @@ impl GuestFiles {
         }
         // The first name is that of the directory, which may have been renamed since.
         let tree = &self.open[&descriptor].listing;
-        let mut bytes = Vec::new();
         let start = tree.first().map_or(0, String::len);
         let all = tree.iter().filter_map(|it| Some((it, it.get(start..)?.trim_end_matches('/'))));
         let children = all.filter(|(_, short)| !short.is_empty() && !short.contains('/'));
-        for ((name, short), next) in children.zip(1..).skip(skipped as usize) {
-            let number = self.metadata.number(name);
-            let kind = if self.socket_at(name).is_some() { SOCKET } else { file_type(name) };
-            let head = [next, number, short.len() as u64 | kind << 32];
-            bytes.extend(head.into_iter().flat_map(u64::to_le_bytes).chain(short.bytes()));
-        }
-        Ok(bytes)
+        let entry = |(name, short): (&String, &str)| DirectoryEntry {
+            name: short.into(),
+            inode: self.metadata.number(name),
+            kind: if self.socket_at(name).is_some() { SOCKET } else { file_type(name) },
+        };
+        Ok(children.skip(skipped as usize).map(entry).collect())
     }
 }

@@ -1,7 +1,7 @@
-//! The descriptors for which a guest waits in `poll_oneoff`: sockets, syncs and signals.
-//! No call on them blocks.
+//! The descriptors for which a guest polls: sockets, syncs and signals. No call on them blocks.
 
-use super::memory::{Errno, WasiResult};
+use crate::errors::{CallResult, Errno};
+use bytes::Bytes;
 use sim_streams::{
     ByteStream, DatagramSocket, SocketAddrV4, StreamError, StreamHost, StreamListener,
 };
@@ -12,9 +12,9 @@ use std::pin::Pin;
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
-pub(super) const SOCKETS: Range<u32> = 1024..3072;
+pub const SOCKETS: Range<u32> = 1024..3072;
 /// The type of such a file in WASI.
-pub(super) const SOCKET: u64 = 6;
+pub const SOCKET: u64 = 6;
 
 // The level and the number of socket options on Linux.
 const TCP: u32 = 6;
@@ -41,7 +41,7 @@ const IGNORED_OPTIONS: &[(u32, u32)] = &[
 /// The options that a socket passes on to its future connections.
 type SocketOptions = BTreeMap<(u32, u32), u32>;
 
-pub(super) enum Pollable {
+pub enum Pollable {
     /// A socket that neither listens nor connects yet.
     Unbound(SocketOptions),
     UnboundDatagrams(SocketOptions),
@@ -49,12 +49,12 @@ pub(super) enum Pollable {
     Listener(StreamListener, SocketOptions),
     Stream(ByteStream),
     /// A sync in progress, or a wait for a signal.
-    Pending(Pin<Box<dyn Future<Output = WasiResult> + Send>>),
-    Finished(WasiResult),
+    Pending(Pin<Box<dyn Future<Output = CallResult> + Send>>),
+    Finished(CallResult),
 }
 
 #[derive(Default)]
-pub(super) struct GuestSockets(BTreeMap<u32, Pollable>);
+pub struct GuestSockets(BTreeMap<u32, Pollable>);
 
 impl From<StreamError> for Errno {
     fn from(error: StreamError) -> Errno {
@@ -72,11 +72,20 @@ impl From<StreamError> for Errno {
     }
 }
 
-fn at_once<T>(call: impl FnOnce(&Context<'_>) -> Poll<Result<T, StreamError>>) -> WasiResult<T> {
+fn at_once<T>(call: impl FnOnce(&Context<'_>) -> Poll<Result<T, StreamError>>) -> CallResult<T> {
     match call(&Context::from_waker(Waker::noop())) {
         Poll::Ready(outcome) => Ok(outcome?),
         Poll::Pending => Err(Errno::Again),
     }
+}
+
+fn copy_datagram(
+    (source, payload): (SocketAddrV4, Bytes),
+    into: &mut [u8],
+) -> (SocketAddrV4, usize) {
+    let len = payload.len().min(into.len());
+    into[..len].copy_from_slice(&payload[..len]);
+    (source, payload.len())
 }
 
 fn apply_option(stream: &ByteStream, option: (u32, u32), value: u32) {
@@ -105,21 +114,25 @@ fn with_options(stream: ByteStream, options: &SocketOptions) -> Pollable {
 }
 
 impl GuestSockets {
-    pub(super) fn has(&self, descriptor: u32) -> bool {
+    pub fn has(&self, descriptor: u32) -> bool {
         self.0.contains_key(&descriptor)
     }
 
-    pub(super) fn add(&mut self, entry: Pollable) -> WasiResult<usize> {
+    pub fn get(&self, descriptor: u32) -> CallResult<&Pollable> {
+        self.0.get(&descriptor).ok_or(Errno::BadDescriptor)
+    }
+
+    pub fn add(&mut self, entry: Pollable) -> CallResult<usize> {
         let free = SOCKETS.into_iter().find(|it| !self.has(*it)).ok_or(Errno::TooManyFiles)?;
         self.0.insert(free, entry);
         Ok(free as usize)
     }
 
-    pub(super) fn close(&mut self, descriptor: u32) -> WasiResult {
+    pub fn close(&mut self, descriptor: u32) -> CallResult {
         self.0.remove(&descriptor).map(drop).ok_or(Errno::BadDescriptor)
     }
 
-    fn stream(&self, descriptor: u32) -> WasiResult<&ByteStream> {
+    fn stream(&self, descriptor: u32) -> CallResult<&ByteStream> {
         match self.0.get(&descriptor) {
             Some(Pollable::Stream(stream)) => Ok(stream),
             Some(Pollable::Unbound(_) | Pollable::Listener(..)) => Err(Errno::NotConnected),
@@ -127,14 +140,14 @@ impl GuestSockets {
         }
     }
 
-    fn datagrams(&self, descriptor: u32) -> WasiResult<&DatagramSocket> {
+    fn datagrams(&self, descriptor: u32) -> CallResult<&DatagramSocket> {
         match self.0.get(&descriptor) {
             Some(Pollable::Datagrams(socket)) => Ok(socket),
             _ => Err(Errno::BadDescriptor),
         }
     }
 
-    pub(super) fn addresses(&self, socket: u32) -> WasiResult<[SocketAddrV4; 2]> {
+    pub fn addresses(&self, socket: u32) -> CallResult<[SocketAddrV4; 2]> {
         match self.0.get(&socket) {
             Some(Pollable::Listener(listener, _)) => Ok([listener.address(); 2]),
             Some(Pollable::Datagrams(it)) => Ok([it.address(), it.peer().unwrap_or(it.address())]),
@@ -143,13 +156,13 @@ impl GuestSockets {
     }
 
     /// Connects a new socket to `remote`, or lets it listen if that is `None`.
-    pub(super) fn start(
+    pub fn start(
         &mut self,
         socket: u32,
         network: &StreamHost,
         local: SocketAddrV4,
         remote: Option<SocketAddrV4>,
-    ) -> WasiResult {
+    ) -> CallResult {
         let started = match (self.0.get(&socket), remote) {
             (Some(Pollable::Unbound(options)), Some(remote)) => {
                 with_options(network.connect_from(local, remote)?, options)
@@ -168,7 +181,7 @@ impl GuestSockets {
         Ok(())
     }
 
-    pub(super) fn accept(&mut self, listener: u32) -> WasiResult<usize> {
+    pub fn accept(&mut self, listener: u32) -> CallResult<usize> {
         let Some(Pollable::Listener(listener, options)) = self.0.get(&listener) else {
             return Err(Errno::BadDescriptor);
         };
@@ -177,45 +190,43 @@ impl GuestSockets {
         self.add(accepted)
     }
 
-    pub(super) fn read(&self, socket: u32, into: &mut [u8]) -> WasiResult<usize> {
+    pub fn read(&self, socket: u32, into: &mut [u8]) -> CallResult<usize> {
         if self.datagrams(socket).is_ok() {
             return Ok(self.receive_from(socket, into)?.1.min(into.len()));
         }
         self.stream(socket).and_then(|it| at_once(|context| it.poll_read(context, into)))
     }
 
-    pub(super) fn write(&self, socket: u32, bytes: &[u8]) -> WasiResult<usize> {
+    pub fn write(&self, socket: u32, bytes: &[u8]) -> CallResult<usize> {
         if self.datagrams(socket).is_ok() {
             return self.send_to(socket, None, bytes).map(|()| bytes.len());
         }
         self.stream(socket).and_then(|it| at_once(|context| it.poll_write(context, bytes)))
     }
 
+    /// Like [`read`](Self::read), but leaves the bytes unread. Also returns their source.
+    pub fn peek(&self, socket: u32, into: &mut [u8]) -> CallResult<(SocketAddrV4, usize)> {
+        if let Ok(socket) = self.datagrams(socket) {
+            return Ok(copy_datagram(at_once(|context| socket.poll_peek(context))?, into));
+        }
+        let stream = self.stream(socket)?;
+        let len = at_once(|context| stream.poll_peek(context, into))?;
+        Ok((stream.addresses()?[1], len))
+    }
+
     /// Returns the source and the whole length of a datagram. What does not fit is discarded.
-    pub(super) fn receive_from(
-        &self,
-        socket: u32,
-        into: &mut [u8],
-    ) -> WasiResult<(SocketAddrV4, usize)> {
+    pub fn receive_from(&self, socket: u32, into: &mut [u8]) -> CallResult<(SocketAddrV4, usize)> {
         let socket = self.datagrams(socket)?;
-        let (source, payload) = at_once(|context| socket.poll_receive(context))?;
-        let len = payload.len().min(into.len());
-        into[..len].copy_from_slice(&payload[..len]);
-        Ok((source, payload.len()))
+        Ok(copy_datagram(at_once(|context| socket.poll_receive(context))?, into))
     }
 
     /// Without an address, the datagram goes to the socket's peer.
-    pub(super) fn send_to(
-        &self,
-        socket: u32,
-        to: Option<SocketAddrV4>,
-        bytes: &[u8],
-    ) -> WasiResult {
+    pub fn send_to(&self, socket: u32, to: Option<SocketAddrV4>, bytes: &[u8]) -> CallResult {
         let socket = self.datagrams(socket)?;
         Ok(socket.send_to(to.or(socket.peer()).ok_or(Errno::DestinationRequired)?, bytes)?)
     }
 
-    pub(super) fn set_option(&mut self, socket: u32, option: (u32, u32), value: u32) -> WasiResult {
+    pub fn set_option(&mut self, socket: u32, option: (u32, u32), value: u32) -> CallResult {
         let entry = self.0.get_mut(&socket).ok_or(Errno::BadDescriptor)?;
         let is_udp = matches!(entry, Pollable::UnboundDatagrams(_) | Pollable::Datagrams(_));
         let valid = match option {
@@ -241,7 +252,7 @@ impl GuestSockets {
     }
 
     /// Bit 0 of `directions` is reading, and bit 1 is writing.
-    pub(super) fn shut_down(&self, socket: u32, directions: u32) -> WasiResult {
+    pub fn shut_down(&self, socket: u32, directions: u32) -> CallResult {
         if self.stream(socket)?.is_disconnected() {
             return Err(Errno::NotConnected);
         }
@@ -255,7 +266,7 @@ impl GuestSockets {
     }
 
     /// How a sync or an attempt to connect has ended, or `Again`.
-    pub(super) async fn outcome(&mut self, descriptor: u32) -> WasiResult {
+    pub async fn outcome(&mut self, descriptor: u32) -> CallResult {
         match poll_fn(|context| Poll::Ready(self.poll(descriptor, false, context))).await {
             Poll::Ready(outcome) => outcome,
             Poll::Pending => Err(Errno::Again),
@@ -263,12 +274,12 @@ impl GuestSockets {
     }
 
     /// Ready if a read or a write would not fail with `Again`.
-    pub(super) fn poll(
+    pub fn poll(
         &mut self,
         descriptor: u32,
         for_reading: bool,
         context: &mut Context<'_>,
-    ) -> Poll<WasiResult> {
+    ) -> Poll<CallResult> {
         let entry = self.0.get_mut(&descriptor).ok_or(Errno::BadDescriptor)?;
         match entry {
             Pollable::Unbound(_) | Pollable::UnboundDatagrams(_) => {

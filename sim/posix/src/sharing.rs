@@ -3,8 +3,8 @@
 //! A descriptor refers to its file by name, so each process tells the others which names it has
 //! changed. If a file is removed while it is open, each process continues with its own copy.
 
-use super::files::GuestFiles;
-use super::memory::WasiResult;
+use crate::errors::CallResult;
+use crate::files::GuestFiles;
 use bytes::Bytes;
 use labrpc::sim::paths::is_directory;
 use labrpc::{Env, NodeId, lock};
@@ -20,20 +20,20 @@ type UnseenChanges = Mutex<Vec<NameChange>>;
 pub struct DiskSharing(Arc<Mutex<Vec<Weak<UnseenChanges>>>>);
 
 #[derive(Clone)]
-pub(super) enum NameChange {
+pub enum NameChange {
     Renamed { from: String, to: String },
     Removed { name: String, content: Bytes },
 }
 
 /// One of these processes.
-pub(super) struct DiskSharer {
+pub struct DiskSharer {
     env: Env,
     all: DiskSharing,
     unseen: Arc<UnseenChanges>,
 }
 
 impl DiskSharing {
-    pub(super) fn join(&self, env: &Env) -> DiskSharer {
+    pub fn join(&self, env: &Env) -> DiskSharer {
         let unseen = Arc::default();
         lock(&self.0).push(Arc::downgrade(&unseen));
         DiskSharer { env: env.clone(), all: self.clone(), unseen }
@@ -41,14 +41,14 @@ impl DiskSharing {
 }
 
 impl DiskSharer {
-    pub(super) fn node(&self) -> NodeId {
+    pub fn node(&self) -> NodeId {
         self.env.id()
     }
 }
 
 impl GuestFiles {
     /// Lets the other processes act before the next operation.
-    pub(super) async fn await_turn(&mut self) -> WasiResult {
+    pub async fn await_turn(&mut self) -> CallResult {
         if let Some(env) = self.sharer.as_ref().map(|it| it.env.clone()) {
             env.run_blocking(|| ()).await;
         }
@@ -56,7 +56,7 @@ impl GuestFiles {
     }
 
     /// Updates the descriptors whose files another process has renamed or removed.
-    pub(super) fn follow_others(&mut self) -> WasiResult {
+    pub fn follow_others(&mut self) -> CallResult {
         let Some(sharer) = &self.sharer else { return Ok(()) };
         let unseen = std::mem::take(&mut *lock(&sharer.unseen));
         for change in unseen {
@@ -73,7 +73,7 @@ impl GuestFiles {
     }
 
     /// What the others must learn if this file is removed or replaced.
-    pub(super) fn removal(&self, name: &str) -> Option<NameChange> {
+    pub fn removal(&self, name: &str) -> Option<NameChange> {
         self.sharer.as_ref().filter(|_| !is_directory(name))?;
         let file = self.instant.open(name).ok()?;
         let mut content = vec![0; file.size().ok()? as usize];
@@ -81,7 +81,7 @@ impl GuestFiles {
         Some(NameChange::Removed { name: name.into(), content: content.into() })
     }
 
-    pub(super) fn tell_others(&self, change: Option<NameChange>) {
+    pub fn tell_others(&self, change: Option<NameChange>) {
         let Some((sharer, change)) = self.sharer.as_ref().zip(change) else { return };
         let all = lock(&sharer.all.0);
         let running = all.iter().filter_map(Weak::upgrade);

@@ -1,16 +1,19 @@
 //! The inode numbers, times and modes of files. The simulated disk has only names and contents, so
 //! the machine keeps these beside it, and no crash loses them.
 
-use super::clock::EPOCH;
-use super::files::{GuestFiles, file_type};
-use super::memory::WasiResult;
-use super::sockets::SOCKET;
+use crate::errors::CallResult;
+use crate::files::{GuestFiles, file_type};
+use crate::sockets::SOCKET;
 use labrpc::lock;
 use labrpc::sim::paths::split;
 use sim_streams::SocketAddrV4;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+/// 2026-01-01 in Unix time, which is the date of a file that no guest has written.
+pub const EPOCH: Duration = Duration::from_secs(1_767_225_600);
 
 /// The metadata of one machine's files. A clone refers to the same.
 #[derive(Clone, Default)]
@@ -24,29 +27,29 @@ struct Inodes {
 }
 
 #[derive(Clone, Copy, Default)]
-pub(super) struct Inode {
+pub struct Inode {
     /// In nanoseconds of Unix time. As with `noatime`, a read changes neither.
-    pub(super) accessed: Option<u64>,
-    pub(super) modified: Option<u64>,
-    pub(super) mode: Option<u32>,
+    pub accessed: Option<u64>,
+    pub modified: Option<u64>,
+    pub mode: Option<u32>,
     /// For the file of a Unix socket: the address for which it stands.
-    pub(super) socket: Option<SocketAddrV4>,
+    pub socket: Option<SocketAddrV4>,
 }
 
 impl FileMetadata {
-    pub(super) fn number(&self, name: &str) -> u64 {
+    pub fn number(&self, name: &str) -> u64 {
         lock(&self.0).numbers.get(name).copied().unwrap_or(xxh3_64(name.as_bytes()))
     }
 
-    pub(super) fn get(&self, number: u64) -> Inode {
+    pub fn get(&self, number: u64) -> Inode {
         lock(&self.0).by_number.get(&number).copied().unwrap_or_default()
     }
 
-    pub(super) fn change(&self, number: u64, change: impl FnOnce(&mut Inode)) {
+    pub fn change(&self, number: u64, change: impl FnOnce(&mut Inode)) {
         change(lock(&self.0).by_number.entry(number).or_default());
     }
 
-    pub(super) fn rename(&self, from: &str, to: &str) {
+    pub fn rename(&self, from: &str, to: &str) {
         let number = self.number(from);
         let next = xxh3_64_with_seed(from.as_bytes(), number);
         lock(&self.0).numbers.extend([(to.into(), number), (from.into(), next)]);
@@ -55,7 +58,7 @@ impl FileMetadata {
 
 impl GuestFiles {
     /// The structure `filestat`.
-    pub(super) fn status(&self, name: &str) -> WasiResult<[u64; 8]> {
+    pub fn status(&self, name: &str) -> CallResult<[u64; 8]> {
         let number = self.metadata.number(name);
         let Inode { accessed, modified, socket, .. } = self.metadata.get(number);
         let [accessed, modified] =
@@ -65,27 +68,27 @@ impl GuestFiles {
     }
 
     /// The address of the Unix socket whose file has this name.
-    pub(super) fn socket_at(&self, name: &str) -> Option<SocketAddrV4> {
+    pub fn socket_at(&self, name: &str) -> Option<SocketAddrV4> {
         self.metadata.get(self.metadata.number(name)).socket
     }
 
-    pub(super) fn note_modification(&mut self, name: &str) {
+    pub fn note_modification(&mut self, name: &str) {
         self.unstamped.push(self.metadata.number(name));
     }
 
     /// Call this if the name has appeared in its directory, or has left it.
-    pub(super) fn note_entry(&mut self, name: &str) {
+    pub fn note_entry(&mut self, name: &str) {
         self.note_modification(split(name).0);
     }
 
-    pub(super) fn note_creation(&mut self, name: &str) {
+    pub fn note_creation(&mut self, name: &str) {
         self.metadata.change(self.metadata.number(name), |it| *it = Inode::default());
         self.note_modification(name);
         self.note_entry(name);
     }
 
     /// Gives this time to all that has been modified since the last call.
-    pub(super) fn stamp(&mut self, wall_time: impl Fn() -> u64) {
+    pub fn stamp(&mut self, wall_time: impl Fn() -> u64) {
         for number in self.unstamped.drain(..) {
             let now = wall_time();
             self.metadata.change(number, |it| {

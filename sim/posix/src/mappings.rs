@@ -4,9 +4,9 @@
 //! before each call that others could notice. A kill loses the later stores, as if it had come a
 //! little earlier, but it can separate the stores to two mappings.
 
-use super::failure::GuestStop;
-use super::files::{GuestFiles, PAGE};
-use super::memory::{Errno, GuestMemory, WasiResult};
+use crate::errors::{CallResult, Errno};
+use crate::files::{GuestFiles, PAGE};
+use crate::memory::GuestMemory;
 use labrpc::sim::paths::is_directory;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -14,8 +14,11 @@ use xxhash_rust::xxh3::xxh3_64;
 
 const CHUNK: usize = 64 << 10;
 
-pub(super) struct FileMapping {
-    pub(super) name: String,
+/// The file with this name has outgrown the MiB that the guest holds of its mapping.
+pub struct LongMapping(pub String, pub u32);
+
+pub struct FileMapping {
+    pub name: String,
     /// The bytes of the file that the program has asked for.
     part: Range<u64>,
     /// Where the first of them are in the memory, and how many.
@@ -31,14 +34,14 @@ pub(super) struct FileMapping {
 
 impl GuestFiles {
     /// The memory must contain zeros.
-    pub(super) fn map(
+    pub fn map(
         &mut self,
         memory: &mut GuestMemory<'_>,
         file: u32,
         part: Range<u64>,
         (at, len): (u32, u32),
         is_writable: bool,
-    ) -> WasiResult {
+    ) -> CallResult {
         let entry = self.get(file)?;
         if !entry.is_readable || (is_writable && !entry.is_writable) {
             return Err(Errno::Access);
@@ -52,18 +55,18 @@ impl GuestFiles {
     }
 
     /// Moves a mapping to memory of another size, which must contain zeros.
-    pub(super) fn remap(
+    pub fn remap(
         &mut self,
         memory: &mut GuestMemory<'_>,
         old_at: u32,
         (at, len): (u32, u32),
-    ) -> WasiResult {
+    ) -> CallResult {
         let old = self.unmap(old_at)?;
         let part = old.part.start..old.part.start + u64::from(len);
         self.load(memory, FileMapping { part, at, len, ..old })
     }
 
-    fn load(&mut self, memory: &mut GuestMemory<'_>, mapping: FileMapping) -> WasiResult {
+    fn load(&mut self, memory: &mut GuestMemory<'_>, mapping: FileMapping) -> CallResult {
         let zeros = vec![0; CHUNK];
         self.compare(memory, &mapping, |_, mapped, stored| {
             // The pages of a hole stay untouched, and so cost nothing.
@@ -81,7 +84,7 @@ impl GuestFiles {
         memory: &mut GuestMemory<'_>,
         FileMapping { name, part, at, len, .. }: &FileMapping,
         mut visit: impl FnMut(usize, &mut [u8], &[u8]),
-    ) -> WasiResult {
+    ) -> CallResult {
         let file = self.instant.open(name)?;
         let len = file.size()?.saturating_sub(part.start).min((*len).into());
         let mut buffer = vec![0; CHUNK];
@@ -94,40 +97,40 @@ impl GuestFiles {
         Ok(())
     }
 
-    fn position_of(&self, address: u32) -> WasiResult<usize> {
+    fn position_of(&self, address: u32) -> CallResult<usize> {
         let has_address = |it: &FileMapping| (it.at..it.at + it.len).contains(&address);
         self.mappings.iter().position(has_address).ok_or(Errno::Invalid)
     }
 
-    pub(super) fn unmap(&mut self, address: u32) -> WasiResult<FileMapping> {
+    pub fn unmap(&mut self, address: u32) -> CallResult<FileMapping> {
         Ok(self.mappings.remove(self.position_of(address)?))
     }
 
     /// The mappings of a file that is gone keep their bytes, and no write reaches them.
-    pub(super) fn detach_mappings(&mut self, name: &str) {
+    pub fn detach_mappings(&mut self, name: &str) {
         self.mappings.iter_mut().filter(|it| it.name == name).for_each(|it| it.name.clear());
     }
 
-    pub(super) fn has_writable_mapping(&self, name: &str) -> bool {
+    pub fn has_writable_mapping(&self, name: &str) -> bool {
         self.mappings.iter().any(|it| it.name == name && it.is_writable)
     }
 
     /// Writes the stores of all mappings to their files. A write that fails is tried again at the
     /// next call, and only a sync of its file reports the error.
-    pub(super) fn write_back(&mut self, memory: &mut GuestMemory<'_>) {
+    pub fn write_back(&mut self, memory: &mut GuestMemory<'_>) {
         for nth in 0..self.mappings.len() {
             _ = self.write_mapping_back(memory, nth);
         }
     }
 
     /// The name of the file that is mapped at an address. Fails if `msync` has nothing to sync.
-    pub(super) fn name_to_sync(&self, address: u32) -> WasiResult<String> {
+    pub fn name_to_sync(&self, address: u32) -> CallResult<String> {
         let FileMapping { name, can_sync, .. } = &self.mappings[self.position_of(address)?];
         (*can_sync && !name.is_empty()).then(|| name.clone()).ok_or(Errno::Invalid)
     }
 
     /// Writes the stores of all mappings back, and fails if those of this file remain.
-    pub(super) fn prepare_sync(&mut self, memory: &mut GuestMemory<'_>, name: &str) -> WasiResult {
+    pub fn prepare_sync(&mut self, memory: &mut GuestMemory<'_>, name: &str) -> CallResult {
         for nth in 0..self.mappings.len() {
             let outcome = self.write_mapping_back(memory, nth);
             if self.mappings[nth].name == name {
@@ -138,7 +141,7 @@ impl GuestFiles {
     }
 
     /// The order of the stores is unknown. They are one write, so that no kill separates them.
-    fn write_mapping_back(&mut self, memory: &mut GuestMemory<'_>, nth: usize) -> WasiResult {
+    fn write_mapping_back(&mut self, memory: &mut GuestMemory<'_>, nth: usize) -> CallResult {
         let mapping = &self.mappings[nth];
         if !mapping.is_writable || mapping.name.is_empty() {
             return Ok(());
@@ -175,10 +178,7 @@ impl GuestFiles {
     }
 
     /// Lets the mappings show the changes since the last call.
-    pub(super) fn refresh_mappings(
-        &mut self,
-        memory: &mut GuestMemory<'_>,
-    ) -> Result<(), GuestStop> {
+    pub fn refresh_mappings(&mut self, memory: &mut GuestMemory<'_>) -> Result<(), LongMapping> {
         let Some((name, offset, bytes)) = self.unmapped_change.take() else { return Ok(()) };
         for mapping in self.mappings.iter_mut().filter(|it| it.name == name) {
             let FileMapping { part, at, len, is_writable, clean_pages, .. } = mapping;
@@ -187,7 +187,7 @@ impl GuestFiles {
             // A program can store to any part of its file, without a write that would be noticed.
             let usable = if *is_writable { offset.min(part.end) } else { 0 };
             if usable > held || end > held.max(start) {
-                return Err(GuestStop::LongMapping(name, *len >> 20));
+                return Err(LongMapping(name, *len >> 20));
             } else if start >= end {
                 continue;
             }
@@ -205,7 +205,7 @@ impl GuestFiles {
     }
 
     /// Without bytes, the file ends at the offset now.
-    pub(super) fn note_change(&mut self, name: &str, offset: u64, bytes: Option<&[u8]>) {
+    pub fn note_change(&mut self, name: &str, offset: u64, bytes: Option<&[u8]>) {
         if self.mappings.iter().any(|it| it.name == name) {
             self.unmapped_change = Some((name.into(), offset, bytes.map(Vec::from)));
         }
