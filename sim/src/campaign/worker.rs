@@ -8,8 +8,11 @@ use crate::plan::Plan;
 use crate::runner::Record;
 use crate::scenario::Suite;
 use serde::{Deserialize, Serialize};
+use sim_model::system::System;
 use sim_runner::run_plan;
-use sim_triage::worker_process::{WorkerProcess, message_prefix, send_to_parent};
+use sim_triage::worker_process::{
+    WorkerProcess, in_copy_of_process, message_prefix, send_to_parent,
+};
 use std::io::{BufRead, Write};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
@@ -105,39 +108,47 @@ pub fn run_worker(suites: &[Suite]) -> bool {
         let Ok(plan) = plan else { return false };
         let suite = suites.iter().find(|suite| suite.name == task.job.suite);
         let system = &suite.expect("the parent knows the same suites").system;
-        let records = task.trace_file.is_some() || task.watch.is_some_and(|it| it.expects_crash);
-        let record = if records { Record::Everything } else { Record::Nothing };
-        let report = match task.watch {
-            None => run_plan(system, &plan, record),
-            Some(TaskWatch { limit, width, expects_crash }) => {
-                let limits = HangLimits::of(limit, system.options().has_short_steps);
-                let limits = HangLimits { reports_crash: expects_crash, on_progress, ..limits };
-                let run = WatchedRun { system, plan: &plan, limits };
-                match run.execute(record) {
-                    Ok(report) => report,
-                    Err(_) if task.plan.is_some() => return false,
-                    Err(stopped) => {
-                        // The repetition writes the same to standard error again.
-                        _ = announce(&prefix, task.id);
-                        report_stuck(&prefix, &run.examine(stopped, record), width);
-                        return false;
-                    }
-                }
-            }
+        let execute = || execute(&prefix, &task, system, &plan);
+        let goes_on = match system.options().spoils_process {
+            true => in_copy_of_process(execute).success(),
+            false => execute(),
         };
-        if let Some(path) = task.trace_file {
-            let trace = serde_json::to_vec(&ComparedTrace::new(report.digest, &report.timeline()));
-            if !trace.is_ok_and(|trace| std::fs::write(path, trace).is_ok()) {
-                return false;
-            }
-        }
-        if send_to_parent(&prefix, &WorkerMessage::Finished(task.id, Box::new(report.summary())))
-            .is_err()
-        {
+        if !goes_on {
             return false;
         }
     }
     true
+}
+
+/// Returns whether the worker can take further tasks.
+fn execute(prefix: &str, task: &Task, system: &System, plan: &Plan) -> bool {
+    let records = task.trace_file.is_some() || task.watch.is_some_and(|it| it.expects_crash);
+    let record = if records { Record::Everything } else { Record::Nothing };
+    let report = match task.watch {
+        None => run_plan(system, plan, record),
+        Some(TaskWatch { limit, width, expects_crash }) => {
+            let limits = HangLimits::of(limit, system.options().has_short_steps);
+            let limits = HangLimits { reports_crash: expects_crash, on_progress, ..limits };
+            let run = WatchedRun { system, plan, limits };
+            match run.execute(record) {
+                Ok(report) => report,
+                Err(_) if task.plan.is_some() => return false,
+                Err(stopped) => {
+                    // The repetition writes the same to standard error again.
+                    _ = announce(prefix, task.id);
+                    report_stuck(prefix, &run.examine(stopped, record), width);
+                    return false;
+                }
+            }
+        }
+    };
+    if let Some(path) = &task.trace_file {
+        let trace = serde_json::to_vec(&ComparedTrace::new(report.digest, &report.timeline()));
+        if !trace.is_ok_and(|trace| std::fs::write(path, trace).is_ok()) {
+            return false;
+        }
+    }
+    send_to_parent(prefix, &WorkerMessage::Finished(task.id, Box::new(report.summary()))).is_ok()
 }
 
 fn on_progress(text: String) {

@@ -5,8 +5,11 @@
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use std::io::{BufRead, BufReader, Read, Write};
-use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+use std::io::{BufRead, BufReader, Error, ErrorKind, Read, Write};
+use std::os::unix::process::ExitStatusExt;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::process::{Child, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::mpsc::{Receiver, channel};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -16,6 +19,37 @@ const KEPT_BYTES: usize = 4096;
 /// How long a worker may take to exit after it closes its output, and how long its standard error
 /// may stay open after that.
 const GRACE: Duration = Duration::from_secs(1);
+
+static IS_COPY: AtomicBool = AtomicBool::new(false);
+
+/// Calls the function in a copy of this process, which has only this thread. The copy succeeds if
+/// the function returns true. No other thread may hold a lock that the function needs.
+#[allow(unsafe_code, reason = "the standard library cannot copy a process")]
+pub fn in_copy_of_process(work: impl FnOnce() -> bool) -> ExitStatus {
+    let mut status = 1 << 8;
+    // SAFETY: `status` is valid for the write. A lock of another thread can only make the copy hang.
+    unsafe {
+        match libc::fork() {
+            -1 => {}
+            0 => {
+                #[cfg(target_os = "linux")]
+                libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL);
+                IS_COPY.store(true, Relaxed);
+                libc::_exit(catch_unwind(AssertUnwindSafe(work)).map_or(101, |it| (!it).into()))
+            }
+            copy => {
+                let is_interrupted = || Error::last_os_error().kind() == ErrorKind::Interrupted;
+                while libc::waitpid(copy, &raw mut status, 0) < 0 && is_interrupted() {}
+            }
+        }
+    }
+    ExitStatus::from_raw(status)
+}
+
+/// Whether this code runs within [`in_copy_of_process`].
+pub fn is_copy_of_process() -> bool {
+    IS_COPY.load(Relaxed)
+}
 
 /// A worker process. It is killed when this value is dropped.
 pub struct WorkerProcess {

@@ -46,6 +46,9 @@ pub struct SystemOptions {
     /// faster. Leave it off if the system uses `rand::thread_rng`, because that generator takes a
     /// new seed after `fork(2)`.
     pub survives_fork: bool,
+    /// Set this if a run leaves memory or statics behind. A worker then makes a copy of its process
+    /// for each run.
+    pub spoils_process: bool,
     /// The file system of the nodes' disks, for programs that use paths. Each plan then draws how
     /// much unsynced data survives a power failure. `None` gives one flat directory.
     pub file_system: Option<FileSystem>,
@@ -67,6 +70,7 @@ impl Default for SystemOptions {
             event_cost: Duration::from_nanos(500),
             has_short_steps: false,
             survives_fork: false,
+            spoils_process: false,
             file_system: None,
         }
     }

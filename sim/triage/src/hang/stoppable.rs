@@ -181,10 +181,17 @@ impl StoppableThread {
         let is_paused = || self.crash().is_some() || self.state.phase.load(SeqCst) == PAUSED;
         if !is_paused() {
             self.state.phase.store(ASKED_TO_PAUSE, SeqCst);
-            // SAFETY: the thread has not been joined.
-            unsafe { libc::pthread_kill(self.handle.as_pthread_t() as _, STOP) };
         }
-        wait_until(PATIENCE, || is_paused() || self.handle.is_finished());
+        // The signal has no effect while the thread runs the code of a tokio service, which has
+        // thread-locals of its own. So it is repeated.
+        wait_until(PATIENCE, || {
+            let is_done = is_paused() || self.handle.is_finished();
+            if !is_done {
+                // SAFETY: the thread has not been joined.
+                unsafe { libc::pthread_kill(self.handle.as_pthread_t() as _, STOP) };
+            }
+            is_done
+        });
         is_paused().then_some(())
     }
 
