@@ -11,7 +11,7 @@ export CLIPPY_ARGS RUSTC_WORKSPACE_WRAPPER
 cargo build --locked --target-dir target --bins --test '*' --bench '*'
 cargo test --locked --target-dir target --quiet --lib --test '*'
 RUSTDOCFLAGS='--cfg madsim --cfg tokio_unstable -D warnings' \
-  cargo doc --locked --target-dir target --quiet --no-deps -p sim-tokio --features full
+  cargo doc --locked --target-dir target --quiet --no-deps -p sim-tokio
 
 for tested in raft-rs@0.7.0 openraft@0.9.26 openraft-0.10@0.10.2; do
   library=${tested%@*}

@@ -1,6 +1,7 @@
-//! The requests per CPU second of one busy service, here and in turmoil.
+//! The requests per CPU second of one service, here and in turmoil.
 //!
-//! Three clients each keep a connection, and send a line whenever the previous one has come back.
+//! Three clients each keep a connection. If the service is busy, they send a line whenever the
+//! previous one has come back. If it is mostly idle, each sends one line in a second.
 //! `cargo bench -p sim-tokio` is optimized, and `--profile dev` builds as `cargo test` does.
 
 mod cpu_time;
@@ -15,7 +16,9 @@ use tokio::io::{self, AsyncBufReadExt, AsyncRead, AsyncWrite, AsyncWriteExt, Buf
 use tokio::sync::Mutex;
 
 const CLIENTS: u32 = 3;
-const LENGTH: Duration = Duration::from_secs(20);
+/// The name of each load, its length, and its requests per second.
+const LOADS: [(&str, Duration, u32); 2] =
+    [("busy", Duration::from_secs(20), 1_000), ("idle", Duration::from_secs(600), CLIENTS)];
 const ROUNDS: u32 = 3;
 
 static REQUESTS: AtomicU64 = AtomicU64::new(0);
@@ -39,8 +42,8 @@ async fn ask(stream: &mut BufReader<impl AsyncRead + AsyncWrite + Unpin>) -> io:
 }
 
 /// Each request is an operation of the plan, so the time includes drawing it.
-fn in_shardlab() {
-    use sim_tokio::net::{TcpListener, TcpStream};
+fn in_shardlab(length: Duration, rate: u32) {
+    use tokio::net::{TcpListener, TcpStream};
     let serve = async |_| {
         let listener = TcpListener::bind("0.0.0.0:7").await?;
         loop {
@@ -52,8 +55,8 @@ fn in_shardlab() {
     let suite = TokioService::new("busy", serve, connect)
         .operation("Ask", async |stream, _, _| Ok(ask(&mut *stream.lock().await).await?))
         .clients(CLIENTS)
-        .rate(1_000)
-        .load(Duration::from_millis(10)..LENGTH)
+        .rate(rate)
+        .load(Duration::from_millis(10)..length)
         .suite();
     let plan = suite.plan(suite.scenario("no-faults").expect("each service has it"), 0, None);
     let report = sim::testing::execute_plan(&suite.system, &plan, Record::Nothing);
@@ -61,10 +64,10 @@ fn in_shardlab() {
 }
 
 /// turmoil steps each host every millisecond, so it is fastest with messages that take one step.
-fn in_turmoil() {
+fn in_turmoil(length: Duration, rate: u32) {
     use turmoil::net::{TcpListener, TcpStream};
     let mut builder = turmoil::Builder::new();
-    builder.simulation_duration(2 * LENGTH).max_message_latency(Duration::from_millis(1));
+    builder.simulation_duration(2 * length).max_message_latency(Duration::from_millis(1));
     let mut simulation = builder.build();
     simulation.host("s1", async || {
         let listener = TcpListener::bind("0.0.0.0:7").await?;
@@ -73,10 +76,13 @@ fn in_turmoil() {
         }
     });
     for number in 0..CLIENTS {
-        simulation.client(format!("c{number}"), async {
+        simulation.client(format!("c{number}"), async move {
             let mut stream = BufReader::new(TcpStream::connect("s1:7").await?);
-            while turmoil::elapsed() < LENGTH {
+            while turmoil::elapsed() < length {
                 ask(&mut stream).await?;
+                if rate == CLIENTS {
+                    tokio::time::sleep(Duration::from_secs(1)).await;
+                }
             }
             Ok(())
         });
@@ -85,13 +91,13 @@ fn in_turmoil() {
 }
 
 fn main() {
-    for _ in 0..ROUNDS {
-        for (name, run) in [("sim-tokio", in_shardlab as fn()), ("turmoil", in_turmoil)] {
+    for (load, length, rate) in (0..ROUNDS).flat_map(|_| LOADS) {
+        for (name, run) in [("sim-tokio", in_shardlab as fn(_, _)), ("turmoil", in_turmoil)] {
             let start = cpu_seconds();
-            run();
+            run(length, rate);
             let requests = REQUESTS.swap(0, Relaxed);
-            let rate = requests as f64 / (cpu_seconds() - start);
-            println!("{name:<10} {requests} requests, {rate:.0} per CPU second");
+            let speed = requests as f64 / (cpu_seconds() - start);
+            println!("{load} {name:<10} {requests} requests, {speed:.0} per CPU second");
         }
     }
 }

@@ -30,17 +30,24 @@ pub(crate) const REAL_WORK: &CheckInfo = &CheckInfo::external(
 );
 pub(crate) const SERVER_RUNS: &CheckInfo = &CheckInfo::external(
     "server-runs",
-    "The function of a server does not return",
+    "A server neither returns nor exits, unless it has got SIGTERM",
     GUIDE,
-    "A real process would exit. A server must start from whatever a crash leaves on its disk, and \
+    "A server must start from whatever a crash leaves on its disk, and \
      while its peers are down. If it only spawns tasks, await them.",
 );
 pub(crate) const STAYS_SIMULATED: &CheckInfo = &CheckInfo::external(
     "stays-simulated",
-    "No node uses the files, sockets or processes of the real machine",
+    "Each system call of a node is simulated",
     GUIDE,
-    "No fault reaches the real machine, so a pass would prove nothing. If a file is not part of the \
-     service's state, name it with `allow_real_path`.",
+    "No fault reaches the real machine, so a pass would prove nothing. Turn off the feature that \
+     makes this call. If a file is not part of the service's state, name it with `allow_real_path`.",
+);
+pub(crate) const ENDLESS_LOOP: &CheckInfo = &CheckInfo::external(
+    "endless-loop",
+    "A thread makes a system call within 20 seconds of CPU time",
+    GUIDE,
+    "Threads take turns only at system calls, so a loop that waits for another thread must sleep, \
+     yield or block. If the work is just large, optimize the build.",
 );
 pub(crate) const NO_ERRORS: &CheckInfo = &CheckInfo::external(
     "no-errors",

@@ -1,18 +1,22 @@
-//! Calls the user's client, in the runtime of a client's node.
+//! Calls the user's client, in the process of a client's node.
 
-use crate::boot::BootRuntime;
 use crate::checks::AVAILABILITY;
 use crate::counts::SharedCounts;
-use crate::padding::Padding;
+use crate::nodes;
+use crate::os::on_host;
+use crate::process::Machine;
+use crate::user_code::{ClientCode, NotExecuted, ServiceResult};
 use bytes::Bytes;
+use futures::StreamExt;
+use futures::channel::{mpsc, oneshot};
 use futures::future::BoxFuture;
 use labrpc::lock;
 use sim_model::system::black_box::Referee;
 use sim_streams::{MethodCall, MethodCaller, MethodOutcome, STORE_CALLS, ServerLoad, shown};
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
-use std::fmt;
-use std::sync::{Arc, Mutex};
+use std::ops::RangeFrom;
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
@@ -22,74 +26,33 @@ const ERRORS_OF_BROKEN_CLIENT: u32 = 3;
 const RECOVERY_VALUES: u64 = 2_000_000;
 const RECOVERY_PAUSE: Duration = Duration::from_millis(500);
 
-/// The result of a server or of an operation. `?` converts any error.
-pub type ServiceResult<T = ()> = Result<T, Box<dyn Error + Send + Sync>>;
-
-/// The error of an operation that has certainly not taken effect, and never will. The test fails if
-/// a client sees its effect. After any other error, an operation may take effect at any time.
-#[derive(Debug)]
-pub struct NotExecuted(Box<dyn Error + Send + Sync>);
-
-impl NotExecuted {
-    /// Wraps an error or a message, as in `connect(host).await.map_err(NotExecuted::because)?`.
-    pub fn because(why: impl Into<Box<dyn Error + Send + Sync>>) -> NotExecuted {
-        NotExecuted(why.into())
-    }
-}
-
-impl fmt::Display for NotExecuted {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-impl Error for NotExecuted {
-    fn source(&self) -> Option<&(dyn Error + 'static)> {
-        self.0.source()
-    }
-}
-
-pub(crate) type UserFn<In, Out> =
-    Box<dyn Fn(In) -> BoxFuture<'static, ServiceResult<Out>> + Send + Sync>;
-
-/// Takes a key, the value that a swap expects, and a new value. `None`: no such key, or no swap.
-type UserMethod<C> = UserFn<(C, [String; 3]), Option<String>>;
-
-pub(crate) struct ClientCode<C> {
-    pub(crate) connect: UserFn<Vec<String>, C>,
-    pub(crate) methods: BTreeMap<String, UserMethod<C>>,
-    pub(crate) timeout: Duration,
-    pub(crate) padding: Option<Padding>,
-    pub(crate) is_never_replaced: bool,
-}
-
 enum Failure {
     Timeout,
     Error(Box<dyn Error + Send + Sync>),
 }
 
-/// The client of one node.
-pub(crate) struct TokioClient<C> {
-    pub(crate) code: Arc<ClientCode<C>>,
-    pub(crate) runtime: BootRuntime,
-    pub(crate) counts: SharedCounts,
-    pub(crate) load: Arc<ServerLoad>,
-    pub(crate) referee: Arc<dyn Referee>,
+/// A client, as its own process sees it. That memory is never freed, so it must not keep the run
+/// alive.
+struct TokioClient<C> {
+    code: Arc<ClientCode<C>>,
+    counts: SharedCounts,
+    load: Weak<ServerLoad>,
+    referee: Weak<dyn Referee>,
     /// By hosts, with the number of its latest errors.
-    pub(crate) connected: Mutex<BTreeMap<Vec<String>, (C, u32)>>,
+    connected: Mutex<BTreeMap<Vec<String>, (C, u32)>>,
     /// The hosts and the name of each method whose latest call has failed.
-    pub(crate) failing: Mutex<BTreeSet<(Vec<String>, String)>>,
-}
-
-/// The destructor of a client often spawns a task, for example to end its session.
-impl<C> Drop for TokioClient<C> {
-    fn drop(&mut self) {
-        let clients = std::mem::take(&mut *lock(&self.connected));
-        self.runtime.enter(|| drop(clients));
-    }
+    failing: Mutex<BTreeSet<(Vec<String>, String)>>,
 }
 
 impl<C: Clone + Send + 'static> TokioClient<C> {
+    fn with_run<T: Send>(&self, ask: impl FnOnce(&dyn Referee, &ServerLoad) -> T + Send) -> T {
+        let run = || self.referee.upgrade().zip(self.load.upgrade());
+        on_host(async {
+            let (referee, load) = run().expect("a node runs only within its run");
+            ask(&*referee, &load)
+        })
+    }
+
     /// A client that looks after itself gets more time, but must return after the faults have
     /// ended.
     async fn until<T>(
@@ -98,45 +61,50 @@ impl<C: Clone + Send + 'static> TokioClient<C> {
         name: &str,
         mut call: BoxFuture<'_, ServiceResult<T>>,
     ) -> Result<T, Failure> {
-        let start = self.code.is_never_replaced.then(|| self.referee.now());
+        let start = self.code.is_never_replaced.then(|| self.with_run(|it, _| it.now()));
         loop {
             if let Ok(result) = timeout_at(deadline, &mut call).await {
                 return result.map_err(Failure::Error);
             }
-            let start = start.filter(|_| self.referee.server_out_of_service().is_none());
             let start = start.ok_or(Failure::Timeout)?;
-            if self.load.is_overdue(start) {
-                let waited = self.referee.now().since(start).as_secs();
-                let detail = format!(
-                    "all faults have long ended, but a client's `{name}` has not returned for \
-                     {waited} s; it needs a timeout of its own"
-                );
-                self.referee.violate(AVAILABILITY, detail);
+            let may_go_on = self.with_run(|referee, load| {
+                let may_go_on = referee.server_out_of_service().is_none();
+                if may_go_on && load.is_overdue(start) {
+                    let waited = referee.now().since(start).as_secs();
+                    let detail = format!(
+                        "all faults have long ended, but a client's `{name}` has not returned for \
+                         {waited} s; it needs a timeout of its own"
+                    );
+                    referee.violate(AVAILABILITY, detail);
+                    return false;
+                }
+                may_go_on
+            });
+            if !may_go_on {
                 return Err(Failure::Timeout);
             }
             deadline += Duration::from_secs(1);
         }
     }
 
-    /// Repeats each method whose latest call has failed until it succeeds. Call this after a new
-    /// client has verified the run, because the history does not have these calls.
-    pub(crate) async fn recover(self: Arc<Self>) {
-        let mut numbers = u64::from(self.runtime.machine.env.id().0) * RECOVERY_VALUES..;
+    /// See [`ClientProcess::recover`].
+    async fn recover(&self, mut numbers: RangeFrom<u64>) {
         let failing = std::mem::take(&mut *lock(&self.failing));
         for (hosts, name) in failing {
-            let start = self.referee.now();
+            let start = self.with_run(|it, _| it.now());
             for number in &mut numbers {
                 let words = ["k0".into(), String::new(), format!("v{number}e")];
                 let (outcome, why) = self.answer(hosts.clone(), &name, words).await;
-                if !is_failure(outcome) || self.referee.server_out_of_service().is_some() {
+                let is_excused = || self.with_run(|it, _| it.server_out_of_service().is_some());
+                if !is_failure(outcome) || is_excused() {
                     break;
                 }
-                if self.load.is_overdue(start) {
+                if self.with_run(|_, load| load.is_overdue(start)) {
                     let why = shown(&why);
                     let detail = format!(
                         "a new client works, but `{name}` of an old one still fails: {why}"
                     );
-                    return self.referee.violate(AVAILABILITY, detail);
+                    return self.with_run(|it, _| it.violate(AVAILABILITY, detail));
                 }
                 tokio::time::sleep(RECOVERY_PAUSE).await;
             }
@@ -193,29 +161,100 @@ impl<C: Clone + Send + 'static> TokioClient<C> {
             Ok(_) => lock(&self.failing).remove(&method),
             Err(_) => lock(&self.failing).insert(method),
         };
-        let counts = &mut *lock(&self.counts);
-        let (counter, outcome, text) = match result {
+        let has_timed_out = matches!(result, Err((_, Failure::Timeout)));
+        let (outcome, text) = match result {
             Ok(Some(value)) => {
                 let plain = padding.map(|it| it.remove(&value));
-                (&mut counts.succeeded, MethodOutcome::Done, plain.unwrap_or(value))
+                (MethodOutcome::Done, plain.unwrap_or(value))
             }
-            Ok(None) => (&mut counts.succeeded, MethodOutcome::Negative, String::new()),
-            Err((outcome, Failure::Timeout)) => {
-                (&mut counts.timed_out, outcome, "no answer within the timeout".into())
-            }
-            Err((outcome, Failure::Error(why))) => {
-                (&mut counts.failed, outcome, with_causes(&*why))
-            }
+            Ok(None) => (MethodOutcome::Negative, String::new()),
+            Err((outcome, Failure::Timeout)) => (outcome, "no answer within the timeout".into()),
+            Err((outcome, Failure::Error(why))) => (outcome, with_causes(&*why)),
         };
-        *counter += 1;
+        let counts = &mut *lock(&self.counts);
+        match is_failure(outcome) {
+            true if has_timed_out => counts.timed_out += 1,
+            true => counts.failed += 1,
+            false => counts.succeeded += 1,
+        }
         (outcome, text.into())
     }
 }
 
-/// Lets a call outlive the borrow of the caller.
-pub(crate) struct SharedClient<C>(pub(crate) Arc<TokioClient<C>>);
+/// A client, as the host sees it.
+pub(crate) struct ClientProcess<C: Send + 'static> {
+    client: Arc<TokioClient<C>>,
+    node: labrpc::NodeId,
+    tasks: mpsc::UnboundedSender<BoxFuture<'static, ()>>,
+}
 
-impl<C: Clone + Send + 'static> MethodCaller for SharedClient<C> {
+impl<C: Clone + Send + 'static> ClientProcess<C> {
+    pub(crate) fn start(
+        machine: Machine,
+        code: Arc<ClientCode<C>>,
+        load: &Arc<ServerLoad>,
+        referee: Arc<dyn Referee>,
+    ) -> ClientProcess<C> {
+        let client = Arc::new(TokioClient {
+            code,
+            counts: machine.cluster.counts.clone(),
+            load: Arc::downgrade(load),
+            referee: Arc::downgrade(&referee),
+            connected: Mutex::default(),
+            failing: Mutex::default(),
+        });
+        let (tasks, mut wanted) = mpsc::unbounded();
+        let kept = client.clone();
+        let (_, end) = nodes::start(&machine, 1, move |runtime| {
+            // The host must not be the one to drop the values of a node.
+            let _kept = kept;
+            while let Some(task) = on_host(wanted.next()) {
+                runtime.spawn(task);
+            }
+            on_host(std::future::pending())
+        });
+        let env = machine.env.clone();
+        env.spawn(async move { nodes::judge(&machine, &*referee, end.await) });
+        ClientProcess { client, node: env.id(), tasks }
+    }
+
+    /// Runs a task in the process. If that ends, so does the run.
+    fn run<T: Send + 'static>(
+        &self,
+        task: impl Future<Output = T> + Send + 'static,
+    ) -> BoxFuture<'static, T> {
+        let (sender, result) = oneshot::channel();
+        _ = self.tasks.unbounded_send(Box::pin(async {
+            let result = task.await;
+            on_host(async { _ = sender.send(result) });
+        }));
+        Box::pin(async {
+            let Ok(result) = result.await else { return std::future::pending().await };
+            result
+        })
+    }
+
+    /// Repeats each method whose latest call has failed until it succeeds. Call this after a new
+    /// client has verified the run, because the history does not have these calls.
+    pub(crate) fn recover(&self) -> BoxFuture<'static, ()> {
+        let client = self.client.clone();
+        let numbers = u64::from(self.node.0) * RECOVERY_VALUES..;
+        self.run(async move { client.recover(numbers).await })
+    }
+}
+
+/// The destructor of a client often spawns a task, for example to end its session.
+impl<C: Send + 'static> Drop for ClientProcess<C> {
+    fn drop(&mut self) {
+        let client = self.client.clone();
+        _ = self.tasks.unbounded_send(Box::pin(async move {
+            let clients = std::mem::take(&mut *lock(&client.connected));
+            drop(clients);
+        }));
+    }
+}
+
+impl<C: Clone + Send + 'static> MethodCaller for ClientProcess<C> {
     fn ask(
         &self,
         _: u32,
@@ -223,18 +262,10 @@ impl<C: Clone + Send + 'static> MethodCaller for SharedClient<C> {
         op: &MethodCall,
         old: &[u8],
     ) -> BoxFuture<'static, (MethodOutcome, Bytes)> {
-        let client = self.0.clone();
+        let client = self.client.clone();
         let name = op.call.clone();
         let words = [op.key.clone(), String::from_utf8_lossy(old).into(), op.value.clone()];
-        self.0.runtime.set_resting(false);
-        let call = self.0.runtime.spawn(async move { client.answer(hosts, &name, words).await });
-        let client = self.0.clone();
-        Box::pin(async move {
-            // The runtime reports a panic, which ends the run.
-            let Ok((outcome, text)) = call.await else { return std::future::pending().await };
-            client.runtime.set_resting(true);
-            (outcome, text)
-        })
+        self.run(async move { client.answer(hosts, &name, words).await })
     }
 }
 

@@ -1,63 +1,54 @@
-//! Tests a tokio service in a deterministic simulator, with faults of the network, the disks and
-//! the clocks. This complete test checks a small key/value server:
+//! Tests an unchanged Rust service in a deterministic simulator, with faults of the network, the
+//! disks and the clocks. This complete test checks a small key/value server:
 //!
 #![doc = concat!("```ignore\n", include_str!("../tests/it/example.rs"), "```")]
 //!
 //! Run it with `RUSTFLAGS='--cfg madsim --cfg tokio_unstable' cargo test`.
 //!
-//! * [`TokioService`] describes the servers and their client, and runs the test.
-//! * The package can take the place of `tokio`. Its [`net`], [`fs`], [`task`] and `signal` are
-//!   simulated, and the other modules are tokio's own.
-//! * [`std_fs`] takes the place of `std::fs`.
-//! * [`BootRuntime`] is the runtime alone, for the adapter of a library.
+//! * [`TokioService`] describes the servers and their client, and runs the test. The system calls of
+//!   their threads reach a simulated network and disk.
+//! * [`BootRuntime`] is a runtime of tokio alone, for the adapter of a library.
 //!
 //! `docs/how-to/test-a-tokio-service.md` is the guide.
 
 #![warn(missing_docs, unreachable_pub)]
+#![deny(unsafe_code)]
+#![cfg_attr(not(simulated_os), allow(dead_code, reason = "no test runs"))]
 
 #[cfg(not(tokio_unstable))]
 compile_error!(
-    "sim-tokio needs `--cfg tokio_unstable`: run cargo inside the directory `adapters`, or copy \
-     its `.cargo/config.toml`"
+    "sim-tokio needs `--cfg tokio_unstable`: run RUSTFLAGS='--cfg madsim --cfg tokio_unstable' \
+     cargo test"
 );
 
 mod boot;
-mod caller;
+#[cfg(simulated_os)]
 mod checks;
+#[cfg(simulated_os)]
 mod client;
+#[cfg(simulated_os)]
 mod counts;
-pub mod fs;
+#[cfg(simulated_os)]
 mod live_tasks;
 mod logs;
-mod machine;
-pub mod net;
-mod open_files;
-#[cfg_attr(not(simulated_os), path = "os/unsupported.rs")]
+#[cfg(simulated_os)]
+mod nodes;
+#[cfg(simulated_os)]
 mod os;
 mod padding;
-mod panics;
+#[cfg(simulated_os)]
+mod process;
 mod service;
 mod settings;
-#[cfg(feature = "signal")]
-pub mod signal;
-pub mod std_fs;
+#[cfg(simulated_os)]
+mod stacks;
+#[cfg(simulated_os)]
 mod system;
-pub mod task;
+#[cfg_attr(not(simulated_os), path = "unsupported.rs")]
 mod testing;
-mod ticks;
+mod user_code;
 
 pub use boot::BootRuntime;
-pub use client::{NotExecuted, ServiceResult};
-pub use machine::wall_clock;
 pub use service::TokioService;
 pub use sim_streams::FaultKind as ServerFault;
-pub use system::ServiceNode;
-
-#[cfg(feature = "process")]
-#[doc(no_inline)]
-pub use tokio::process;
-#[doc(no_inline)]
-pub use tokio::{io, pin, runtime, spawn, sync, task_local, time};
-#[cfg(feature = "macros")]
-#[doc(no_inline)]
-pub use tokio::{join, main, select, test, try_join};
+pub use user_code::{NotExecuted, ServiceNode, ServiceResult};

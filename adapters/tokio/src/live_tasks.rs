@@ -2,10 +2,13 @@
 //!
 //! tokio lets nobody else poll a task, so it shows where it was spawned, but not where it waits.
 
+use crate::os::GuestClocks;
+use crate::stacks::is_foreign;
 use labrpc::inspection::{Blockage, Thread};
-use labrpc::sim::{is_traced, show_threads};
+use labrpc::sim::show_threads;
 use labrpc::{Env, SourceLine, Time, lock};
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex};
 use tokio::runtime::Builder;
 use tokio::task::Id;
@@ -15,21 +18,18 @@ use tokio::task::Id;
 pub(crate) struct LiveTasks(Arc<Mutex<BTreeMap<Id, (SourceLine, Time)>>>);
 
 impl LiveTasks {
-    pub(crate) fn of(env: &Env, builder: &mut Builder) -> LiveTasks {
-        let tasks = LiveTasks::default();
-        if is_traced() {
-            let polled = tasks.clone();
-            let ended = tasks.clone();
-            let env = env.clone();
-            builder.on_before_task_poll(move |task| {
-                lock(&polled.0).insert(task.id(), (task.spawned_at(), env.now()));
-            });
-            builder.on_task_terminate(move |task| _ = lock(&ended.0).remove(&task.id()));
-        }
-        tasks
+    /// The hooks read no clock, because each reading would change the run.
+    pub(crate) fn follow(&self, builder: &mut Builder, clocks: Arc<GuestClocks>) {
+        let polled = self.clone();
+        let ended = self.clone();
+        builder.on_before_task_poll(move |task| {
+            let now = Time::from_nanos(clocks.monotonic.load(Relaxed));
+            lock(&polled.0).insert(task.id(), (task.spawned_at(), now));
+        });
+        builder.on_task_terminate(move |task| _ = lock(&ended.0).remove(&task.id()));
     }
 
-    /// Leaves out the tasks that this package or tokio has spawned.
+    /// Leaves out the tasks that a library has spawned.
     pub(crate) fn show(&self, env: &Env) {
         let thread = |(origin, last_poll): &(SourceLine, Time)| Thread {
             node: env.id(),
@@ -44,9 +44,7 @@ impl LiveTasks {
             holder: None,
             held_lock: None,
         };
-        let is_ours = |file: &str| file.contains("tokio/src/") || file.contains("/tokio-1.");
-        show_threads(
-            lock(&self.0).values().filter(|it| !is_ours(it.0.file())).map(thread).collect(),
-        );
+        let tasks = lock(&self.0);
+        show_threads(tasks.values().filter(|it| !is_foreign(it.0.file())).map(thread).collect());
     }
 }

@@ -1,9 +1,10 @@
-//! Puts the output of `tracing` into the trace of a run, in the lane of its node.
+//! Sends the records of `tracing` and `log` to the standard error of their node, and so into the
+//! trace of the run.
 
-use crate::machine::MACHINE;
 use std::io::{self, Write};
 use std::sync::LazyLock;
 use tracing::Dispatch;
+use tracing_log::{AsLog, LogTracer};
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt;
 
@@ -16,6 +17,9 @@ static SUBSCRIBER: LazyLock<Dispatch> = LazyLock::new(|| {
         _ = writeln!(io::stderr(), "warning: the trace ignores RUST_LOG: {why}; {advice}");
         Targets::new().with_default(LevelFilter::INFO)
     });
+    let levels = filter.iter().map(|it| it.1).chain(filter.default_level());
+    // If the test has a logger of its own, that one prints the records.
+    _ = LogTracer::init_with_filter(levels.max().unwrap_or(LevelFilter::OFF).as_log());
     let lines = tracing_subscriber::fmt::layer()
         .with_writer(|| TraceWriter)
         .with_ansi(false)
@@ -25,6 +29,12 @@ static SUBSCRIBER: LazyLock<Dispatch> = LazyLock::new(|| {
     Dispatch::new(tracing_subscriber::registry().with(filter).with(lines))
 });
 
+/// Call this in the host before the first node starts.
+pub(crate) fn prepare() {
+    LazyLock::force(&SUBSCRIBER);
+}
+
+/// Runs a thread of a node, or a step of a [`BootRuntime`](crate::BootRuntime).
 pub(crate) fn in_trace<T>(work: impl FnOnce() -> T) -> T {
     tracing::dispatcher::with_default(&SUBSCRIBER, work)
 }
@@ -33,8 +43,10 @@ struct TraceWriter;
 
 impl Write for TraceWriter {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        if MACHINE.try_with(|machine| !machine.has_crashed()).unwrap_or(false) {
-            labrpc::sim::print(format_args!("{}", String::from_utf8_lossy(line).trim_start()));
+        let text = line.trim_ascii_start();
+        // A thread of a node does not know its run.
+        if !labrpc::sim::print(format_args!("{}", String::from_utf8_lossy(text))) {
+            io::stderr().write_all(text)?;
         }
         Ok(line.len())
     }

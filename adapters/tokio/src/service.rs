@@ -1,19 +1,15 @@
 //! How a user describes a service: its servers, its client, and the load.
 
 use crate::ServerFault;
-use crate::client::{ClientCode, ServiceResult, UserFn};
-use crate::counts::SharedCounts;
-use crate::machine::MachineOptions;
-use crate::system::{RunOptions, ServiceNode, TokioSystem};
-use crate::testing::{ServiceTest, TestOptions};
+use crate::settings::{MachineOptions, RunOptions};
+use crate::testing::ServiceTest;
+use crate::user_code::{ClientCode, ServerFn, ServiceNode, ServiceResult, UserFn};
 use futures::TryFutureExt;
 use labrpc::sim::SimDuration;
-use send_wrapper::SendWrapper;
 use sim_model::kit::Suite;
 use sim_model::system::BugInfo;
-use sim_model::system::System;
 use sim_streams::{APPEND, DELETE, GET, PUT, STORE_CALLS, SWAP};
-use sim_streams::{ForbiddenErrors, ServerWorkload, plans};
+use sim_streams::{ForbiddenErrors, ServerWorkload};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,14 +23,13 @@ use std::time::Duration;
 /// A setting panics if its value is out of range.
 #[must_use = "call `test` to run the service"]
 pub struct TokioService<C> {
-    name: &'static str,
-    serve: UserFn<ServiceNode, ()>,
+    pub(crate) name: &'static str,
+    pub(crate) serve: Arc<ServerFn>,
     pub(crate) workload: ServerWorkload,
     pub(crate) client: ClientCode<C>,
     pub(crate) bugs: Vec<BugInfo>,
     pub(crate) options: RunOptions,
     pub(crate) machine: MachineOptions,
-    pub(crate) test: TestOptions,
 }
 
 fn done((): ()) -> Option<String> {
@@ -42,7 +37,7 @@ fn done((): ()) -> Option<String> {
 }
 
 impl<C: Clone + Send + 'static> TokioService<C> {
-    /// `serve` runs at each boot of a server, and must not return. `connect` creates a client from
+    /// `serve` runs at each boot of a server, and returns only after SIGTERM. `connect` creates a client from
     /// the names of all servers, of which it should try the first one first.
     pub fn new<S, F>(
         name: &'static str,
@@ -80,8 +75,7 @@ impl<C: Clone + Send + 'static> TokioService<C> {
             padding: None,
             is_never_replaced: false,
         };
-        // A run has one thread, so the future need not be `Send`, just as that of `main` need not.
-        let serve: UserFn<_, _> = Box::new(move |node| Box::pin(SendWrapper::new(serve(node))));
+        let serve: Arc<ServerFn> = Arc::new(move |node| Box::pin(serve(node)));
         TokioService {
             name,
             workload,
@@ -90,7 +84,6 @@ impl<C: Clone + Send + 'static> TokioService<C> {
             bugs: Vec::new(),
             options: RunOptions::default(),
             machine: MachineOptions::default(),
-            test: TestOptions::default(),
         }
     }
 
@@ -210,11 +203,11 @@ impl<C: Clone + Send + 'static> TokioService<C> {
     /// # Panics
     /// If the operations leave nothing to check.
     pub fn suite(self) -> Suite {
-        self.into_test().suite
+        self.into_test().into_suite()
     }
 
     fn into_test(self) -> ServiceTest {
-        let TokioService { name, workload, serve, client, bugs, options, machine, test } = self;
+        let TokioService { name, workload, .. } = &self;
         let has = |name: &str| workload.operations.contains_key(name);
         let is_store = workload.operations.is_empty() || STORE_CALLS.into_iter().any(has);
         assert!(
@@ -224,20 +217,7 @@ impl<C: Clone + Send + 'static> TokioService<C> {
         let (quorum, servers) = (workload.quorum(), workload.nodes);
         assert!(quorum <= servers, "`quorum` is {quorum}, but `servers` is {servers}");
         workload.check_targets().unwrap_or_else(|why| panic!("{why}"));
-        let scenarios = plans::scenarios(&workload, "Mix the faults.");
-        let counts = SharedCounts::default();
-        let system = TokioSystem {
-            name,
-            workload,
-            serve: serve.into(),
-            client: client.into(),
-            bugs,
-            options,
-            machine: machine.into(),
-            counts: counts.clone(),
-        };
-        let suite = Suite::of(System::BlackBox(Arc::new(system)), scenarios.iter());
-        ServiceTest { suite, counts, options: test }
+        ServiceTest::of(self)
     }
 
     /// Runs the service without faults, and then under mixed faults and with failing disks for this

@@ -5,13 +5,53 @@ use crate::{ServerFault, TokioService};
 use sim_model::system::BugInfo;
 use sim_streams::ForbiddenErrors;
 use std::ops::{Range, RangeInclusive};
-use std::path::Path;
+use std::path::{Component, Path, PathBuf};
+use std::sync::atomic::AtomicBool;
 // tidy: allow(pure): a date is a plain value.
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// The clocks of a node count nanoseconds in 64 bits.
 const LAST_YEAR: u128 = 2_500;
 const SECONDS_PER_YEAR: u64 = 31_556_952;
+
+#[derive(Clone, Copy, Default)]
+pub(crate) struct RunOptions {
+    pub(crate) has_fixed_rate: bool,
+    pub(crate) has_fixed_clients: bool,
+    pub(crate) shares_localhost: bool,
+    pub(crate) is_without_replay: bool,
+}
+
+/// The settings of a service that concern its processes.
+#[derive(Default)]
+pub(crate) struct MachineOptions {
+    /// The wall clock at the start of a run.
+    pub(crate) date: Option<SystemTime>,
+    /// The real files and directories that nodes may use.
+    pub(crate) real_paths: Vec<PathBuf>,
+    /// Set while nobody reads the report of a run. To find the lines of a stack takes a second.
+    pub(crate) omits_stacks: AtomicBool,
+}
+
+impl MachineOptions {
+    pub(crate) fn allows(&self, real: &Path) -> bool {
+        self.real_paths.iter().any(|it| real.starts_with(it))
+    }
+}
+
+/// An absolute path without `..`, so that its start says where it leads. A relative one begins in
+/// the working directory of the test.
+pub(crate) fn normalized(path: &Path) -> PathBuf {
+    let mut plain = PathBuf::from("/");
+    for part in std::path::absolute(Path::new(".").join(path)).unwrap_or_default().components() {
+        match part {
+            Component::ParentDir => _ = plain.pop(),
+            Component::Normal(name) => plain.push(name),
+            _ => {}
+        }
+    }
+    plain
+}
 
 #[track_caller]
 fn check_range(what: &str, value: impl Into<u128>, range: RangeInclusive<u128>) {
@@ -171,24 +211,27 @@ impl<C> TokioService<C> {
         self
     }
 
-    /// Lets nodes read and change this real file or directory, which no fault reaches.
+    /// Lets nodes read and change this real file or directory, which no fault reaches. They find it
+    /// under the same path as the test does. It must not contain the working directory.
     pub fn allow_real_path(mut self, path: impl AsRef<Path>) -> Self {
-        let path = std::path::absolute(path);
-        self.machine.real_paths.push(path.unwrap_or_else(|why| panic!("`allow_real_path`: {why}")));
+        let path = normalized(path.as_ref());
+        assert!(
+            !normalized(Path::new(".")).starts_with(&path),
+            "`allow_real_path` would put all files of the nodes into `{}`; name something within it",
+            path.display()
+        );
+        self.machine.real_paths.push(path);
         self
     }
 
-    /// Gives each run a process of its own, so that no static outlives a run. A test does that by
-    /// itself once two runs of a seed have differed. The process repeats the code of the test up to
-    /// the call of [`test`](Self::test).
-    pub fn process_per_run(mut self) -> Self {
-        self.test.has_process_per_run = true;
+    /// Asks for what a test always does: each run has a process of its own.
+    pub fn process_per_run(self) -> Self {
         self
     }
 
     /// Accepts runs that do not repeat. A failure is then reported and saved, but not shrunk.
     pub fn without_replay(mut self) -> Self {
-        self.test.is_without_replay = true;
+        self.options.is_without_replay = true;
         self
     }
 }

@@ -1,67 +1,54 @@
 //! A service as a black box, and the nodes of one run.
 
-use crate::boot::BootRuntime;
-use crate::checks::{AVAILABILITY, NO_ERRORS, QUORUM_ANSWERS, REAL_WORK};
+use crate::checks::{AVAILABILITY, ENDLESS_LOOP, NO_ERRORS, QUORUM_ANSWERS, REAL_WORK};
 use crate::checks::{SERVER_RUNS, STAYS_SIMULATED};
-use crate::client::{ClientCode, SharedClient, TokioClient, UserFn, with_causes};
+use crate::client::{ClientProcess, with_causes};
 use crate::counts::{FaultCounter, SharedCounts};
-use crate::machine::{MachineOptions, ServiceHost};
+use crate::nodes::{self, Sigterm, Supervisor};
+use crate::process::{Cluster, Machine};
+use crate::settings::{MachineOptions, RunOptions};
+use crate::user_code::{ClientCode, ServerFn, ServiceNode};
 use futures::future::BoxFuture;
-use labrpc::settings::FileSystem;
-use labrpc::{Direction, Env, Kind, NodeId, lock};
+use labrpc::settings::{CONNECTION_RESETS, FileSystem};
+use labrpc::{Direction, Env, Kind, NodeId, Time, lock};
 use sim_model::checks::CheckInfo;
 use sim_model::plan::{OwnSetting, Plan};
 use sim_model::system::black_box::{BlackBox, BlackBoxClient, BlackBoxRun, LeaderProbe, Referee};
 use sim_model::system::{BugInfo, SystemOptions};
 use sim_model::{LockPlace, UserProgram};
+use sim_posix::FileMetadata;
+use sim_streams::FaultKind;
 use sim_streams::{
     DIAL_STORM, LoadChecks, ServerClient, ServerLoad, ServerWorkload, host_name, plans, requests,
 };
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Once};
+// tidy: allow(pure): within a run, this clock is simulated.
+use std::time::{SystemTime, UNIX_EPOCH};
 
 /// The operations per second, and the number of clients, that a run with faults can draw.
 const LOADS: [(u32, u32); 6] = [(10, 3), (30, 3), (30, 3), (100, 5), (300, 10), (500, 10)];
 
-pub(crate) const PROCESS_PER_RUN: OwnSetting =
-    OwnSetting::new("tokio.own_process", &[0, 1], "`replay` runs the plan in a fresh process");
+/// A run with resets should have about this many, unless they would stop the service.
+const RESETS: u64 = 10;
+const MOST_RESETS_PPM: u64 = 50_000;
 
-#[derive(Clone, Copy, Default)]
-pub(crate) struct RunOptions {
-    pub(crate) has_fixed_rate: bool,
-    pub(crate) has_fixed_clients: bool,
-    pub(crate) shares_localhost: bool,
-}
+/// With two workers, tasks can race, and one that blocks does not stop the others.
+const WORKERS: usize = 2;
 
-/// What a server learns at each boot.
-#[derive(Clone, Debug)]
-pub struct ServiceNode {
-    index: usize,
-    hosts: Vec<String>,
-    bug: Option<String>,
-}
-
-impl ServiceNode {
-    /// The position of this server in [`hosts`](Self::hosts).
-    pub fn index(&self) -> usize {
-        self.index
-    }
-
-    /// The names of all servers: `s1`, `s2` and so on.
-    pub fn hosts(&self) -> &[String] {
-        &self.hosts
-    }
-
-    /// Whether the run plants this [bug](crate::TokioService::bug).
-    pub fn has_bug(&self, name: &str) -> bool {
-        self.bug.as_deref() == Some(name)
-    }
-}
+const SIGTERM: OwnSetting = OwnSetting::new(
+    "tokio.sigterm",
+    &[0, 25, 50, 75],
+    "after this percentage of the load, servers that handle SIGTERM get it; 0 is never",
+);
+/// Plans from version 0.1.4 may have this.
+const PROCESS_PER_RUN: OwnSetting = OwnSetting::new("tokio.own_process", &[0, 1], "has no effect");
 
 #[derive(Clone)]
 pub(crate) struct TokioSystem<C> {
     pub(crate) name: &'static str,
     pub(crate) workload: ServerWorkload,
-    pub(crate) serve: Arc<UserFn<ServiceNode, ()>>,
+    pub(crate) serve: Arc<ServerFn>,
     pub(crate) client: Arc<ClientCode<C>>,
     pub(crate) bugs: Vec<BugInfo>,
     pub(crate) options: RunOptions,
@@ -78,7 +65,8 @@ impl<C: Clone + Send + 'static> BlackBox for TokioSystem<C> {
     fn options(&self) -> SystemOptions {
         let mut options = SystemOptions::default();
         options.file_system = Some(FileSystem::Posix);
-        options.own_settings = &[PROCESS_PER_RUN];
+        options.own_settings = &[SIGTERM, PROCESS_PER_RUN];
+        options.spoils_process = true;
         // Tests are seldom optimized.
         options.event_cost = std::time::Duration::from_micros(25);
         options
@@ -102,12 +90,26 @@ impl<C: Clone + Send + 'static> BlackBox for TokioSystem<C> {
         let bug = plan.bug.take();
         *plan = plans::draw(&workload, &plan.scenario, plan.seed);
         plan.bug = bug;
+        // The chance applies to each message, so a light load would hardly see a reset.
+        if let Some(chance) = plan.settings.get_mut(CONNECTION_RESETS.name) {
+            let messages = 2 * u64::from(workload.rate) * workload.duration.0.as_secs();
+            *chance = (RESETS * 1_000_000 / messages).min(MOST_RESETS_PPM).max(*chance);
+        }
+        let mut rng = Plan::rng("SIGTERM", plan.seed);
+        let may_stop = plan.scenario == plans::SWARM && workload.faults.contains(&FaultKind::Kills);
+        if may_stop && rng.below(3) == 0 {
+            plan.set(SIGTERM.name, *rng.pick(&SIGTERM.values[1..]));
+        }
         plan.sampled.push(format!("rate: {} operations per second", workload.rate));
     }
 
     fn begin(&self, plan: Arc<Plan>, referee: Arc<dyn Referee>) -> Arc<dyn BlackBoxRun> {
         let start = "the start of the load";
+        nodes::prepare().unwrap_or_else(|why| panic!("{why}"));
         let bug = plan.bug.clone();
+        let percent = plan.settings.get(SIGTERM.name).filter(|it| **it > 0);
+        let ServerWorkload { start: load_start, duration, nodes, .. } = self.workload;
+        let due = percent.map(|it| Time::ZERO + load_start.0 + duration.0 * *it as u32 / 100);
         let checks = LoadChecks {
             availability: AVAILABILITY,
             quorum_answers: QUORUM_ANSWERS,
@@ -125,13 +127,24 @@ impl<C: Clone + Send + 'static> BlackBox for TokioSystem<C> {
             load,
             referee,
             bug,
+            cluster: Cluster::new(nodes, self.machine.clone(), self.counts.clone()).into(),
+            sigterm: Sigterm::at(due).into(),
+            metadata: Mutex::default(),
             setup: Once::new(),
             lasting_clients: Mutex::default(),
         })
     }
 
     fn checks(&self) -> Vec<&'static CheckInfo> {
-        vec![DIAL_STORM, QUORUM_ANSWERS, REAL_WORK, SERVER_RUNS, NO_ERRORS, STAYS_SIMULATED]
+        vec![
+            DIAL_STORM,
+            QUORUM_ANSWERS,
+            REAL_WORK,
+            SERVER_RUNS,
+            NO_ERRORS,
+            STAYS_SIMULATED,
+            ENDLESS_LOOP,
+        ]
     }
 
     fn describe(&self, kind: Kind, _: Direction, body: &[u8]) -> Option<String> {
@@ -162,26 +175,33 @@ impl<C> UserProgram for TokioSystem<C> {
     }
 }
 
-struct TokioRun<C> {
+struct TokioRun<C: Send + 'static> {
     system: TokioSystem<C>,
     load: Arc<ServerLoad>,
     referee: Arc<dyn Referee>,
     bug: Option<String>,
+    cluster: Arc<Cluster>,
+    sigterm: Arc<Sigterm>,
+    /// Outlives the boots of each node.
+    metadata: Mutex<BTreeMap<NodeId, FileMetadata>>,
     setup: Once,
     /// Those that are never replaced.
-    lasting_clients: Mutex<Vec<Arc<TokioClient<C>>>>,
+    lasting_clients: Mutex<Vec<Arc<ClientProcess<C>>>>,
 }
 
 impl<C: Clone + Send + 'static> TokioRun<C> {
-    fn runtime(&self, env: &Env) -> BootRuntime {
-        let host = ServiceHost {
-            streams: self.load.network.attach(env),
-            servers: self.system.workload.nodes,
-            referee: self.referee.clone(),
-            counts: self.system.counts.clone(),
-            options: self.system.machine.clone(),
-        };
-        BootRuntime::of_service(env, Some(host))
+    /// A boot sets the wall clock, which then drifts with the monotonic one.
+    fn machine(&self, env: Env) -> Machine {
+        let date = self.cluster.options.date.map(|it| it + self.referee.now().since(Time::ZERO));
+        let date = date.unwrap_or_else(SystemTime::now).duration_since(UNIX_EPOCH);
+        Machine {
+            cluster: self.cluster.clone(),
+            streams: self.load.network.attach(&env),
+            metadata: lock(&self.metadata).entry(env.id()).or_default().clone(),
+            date_offset: (date.unwrap_or_default().as_nanos() as u64)
+                .wrapping_sub(env.now().nanos()) as i64,
+            env,
+        }
     }
 
     /// The first client to call this does the setup. A shrunk plan may have only the last client.
@@ -193,22 +213,12 @@ impl<C: Clone + Send + 'static> TokioRun<C> {
 
     fn new_client(&self, env: Env, number: u32, server: Option<NodeId>) -> ServerClient {
         let code = self.system.client.clone();
-        let runtime = self.runtime(&env);
-        runtime.set_resting(true);
-        let counts = self.system.counts.clone();
-        let client = TokioClient {
-            code,
-            runtime,
-            counts,
-            load: self.load.clone(),
-            referee: self.referee.clone(),
-            connected: Mutex::default(),
-            failing: Mutex::default(),
-        };
-        let client = Arc::new(client);
-        lock(&self.lasting_clients).extend(client.code.is_never_replaced.then(|| client.clone()));
-        let caller = Arc::new(SharedClient(client));
-        ServerClient::new(self.load.clone(), caller, env, number, server)
+        let machine = self.machine(env.clone());
+        let client =
+            Arc::new(ClientProcess::start(machine, code, &self.load, self.referee.clone()));
+        lock(&self.lasting_clients)
+            .extend(self.system.client.is_never_replaced.then(|| client.clone()));
+        ServerClient::new(self.load.clone(), client, env, number, server)
     }
 }
 
@@ -217,18 +227,19 @@ impl<C: Clone + Send + 'static> BlackBoxRun for TokioRun<C> {
         let id = env.id();
         let hosts = self.system.workload.servers().map(host_name).collect();
         let node = ServiceNode { index: id.0 as usize - 1, hosts, bug: self.bug.clone() };
-        let runtime = self.runtime(&env);
-        let machine = runtime.machine.clone();
-        runtime.spawn(async move {
-            let detail = match (self.system.serve)(node).await {
-                Ok(()) => format!("{id} has returned without an error"),
-                Err(why) => format!("{id} has returned the error: {}", with_causes(&*why)),
-            };
-            // A synchronous call fails if the node crashes during it.
-            if !machine.has_crashed() && !self.referee.excuses_exit(&env, &detail) {
-                self.referee.violate(SERVER_RUNS, detail);
-            }
-        });
+        let serve = self.system.serve.clone();
+        let sigterm = self.sigterm.clone();
+        let main = move |runtime| {
+            let result = async { serve(node).await.map_err(|why| with_causes(&*why)) };
+            nodes::run_main(runtime, result, &sigterm);
+        };
+        let supervisor = Supervisor {
+            machine: self.machine(env.clone()),
+            referee: self.referee.clone(),
+            load: self.load.clone(),
+            sigterm: self.sigterm.clone(),
+        };
+        env.spawn(supervisor.run(WORKERS, main));
         Ok(None)
     }
 
@@ -251,7 +262,7 @@ impl<C: Clone + Send + 'static> BlackBoxRun for TokioRun<C> {
             client.verify().await;
             let clients = std::mem::take(&mut *lock(&self.lasting_clients));
             for client in clients {
-                _ = client.runtime.spawn(client.clone().recover()).await;
+                client.recover().await;
             }
         })
     }

@@ -6,7 +6,6 @@ mod store;
 use proto::store_client::StoreClient;
 use proto::store_server::StoreServer;
 use proto::{KeyQuery, KeySuffix};
-use sim_tokio::net::{Connector, TcpListener};
 use sim_tokio::{ServiceNode, ServiceResult, TokioService};
 use store::FileStore;
 use tonic::transport::{Channel, Endpoint, Server};
@@ -15,13 +14,12 @@ use tonic::transport::{Channel, Endpoint, Server};
 pub fn service() -> TokioService<StoreClient<Channel>> {
     fn client(host: &String) -> ServiceResult<StoreClient<Channel>> {
         let endpoint = Endpoint::from_shared(format!("http://{host}:50051"))?;
-        Ok(StoreClient::new(endpoint.connect_with_connector_lazy(Connector::new())))
+        Ok(StoreClient::new(endpoint.connect_lazy()))
     }
     async fn serve(node: ServiceNode) -> ServiceResult {
         let servers = node.hosts().iter().map(client).collect::<Result<_, _>>()?;
         let store = FileStore::open(node.index(), servers, node.has_bug("blind-retry")).await?;
-        let listener = TcpListener::bind("0.0.0.0:50051").await?;
-        Ok(Server::builder().serve_with_incoming(StoreServer::new(store), listener).await?)
+        Ok(Server::builder().serve("0.0.0.0:50051".parse()?, StoreServer::new(store)).await?)
     }
     TokioService::new("tonic-store", serve, async |hosts| client(&hosts[0]))
         .servers(2)

@@ -5,10 +5,10 @@
 use crate::proto::store_client::StoreClient;
 use crate::proto::store_server::Store;
 use crate::proto::{KeyContent, KeyQuery, KeySuffix, SuffixStored};
-use sim_tokio::fs;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::fs;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 use tonic::transport::Channel;

@@ -13,7 +13,11 @@ pub(crate) fn is_foreign(file: &str) -> bool {
         "course/tester/src/",
         "sim/streams/src/",
         "tokio/src/logs.rs",
+        "tokio/src/nodes.rs",
         "tokio/src/os/",
+        "tokio/src/process/",
+        "tokio/src/system.rs",
+        "tokio/src/client.rs",
     ];
     let is_of_go = |(package, _)| GO_PACKAGES.split_whitespace().any(|it| it == package);
     ours.iter().any(|it| file.contains(it))

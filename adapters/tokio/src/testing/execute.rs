@@ -5,14 +5,14 @@ use crate::counts::RunCounts;
 use labrpc::lock;
 use serde::{Deserialize, Serialize};
 use sim_model::plan::Plan;
-use sim_runner::{Record, RunOutcome, RunReport, RunSummary};
+use sim_runner::{Record, RunSummary};
 use sim_triage::diagnosis::ComparedTrace;
 use sim_triage::failure_report::finding_text;
 use sim_triage::hang::{HangCause, run_or_report};
 use sim_triage::source_text::excerpt_of;
 use sim_triage::{Finding, Job, StuckRun};
 use std::collections::BTreeSet;
-use std::io::Write;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use timeline::page::RunPage;
 use timeline::text::{Screen, sentences};
@@ -57,12 +57,11 @@ pub(super) fn execute(
     test: &ServiceTest,
     plan: &Plan,
     detail: Detail,
-    record: Record,
 ) -> Result<FinishedRun, StoppedRun> {
-    *lock(&test.counts) = RunCounts::default();
-    let report = run_or_report(&test.suite.system, plan, record, HANG_AFTER);
-    let mut report = report.map_err(|stuck| hang_report(*stuck))?;
-    name_client(&mut report);
+    test.machine.omits_stacks.store(detail != Detail::Report, Relaxed);
+    // A recording moves the later allocations, so all runs have one.
+    let report = run_or_report(&test.suite.system, plan, Record::Everything, HANG_AFTER);
+    let report = report.map_err(|stuck| hang_report(*stuck))?;
     let violation = report.violation().filter(|_| detail == Detail::Report);
     let story = violation.map(|violation| {
         let found = Finding::Violation(Box::new(violation.clone()));
@@ -79,31 +78,14 @@ pub(super) fn execute(
     })
 }
 
-/// The runner names the node of a panic as a server, even if it is that of a client.
-fn name_client(report: &mut RunReport) {
-    if let RunOutcome::Violated(violation) = &mut report.outcome
-        && let Some(node) = violation.facts.node.filter(|node| node.0 > report.servers)
-    {
-        let client = format!("C{}", node.0 - report.servers);
-        violation.detail = violation.detail.replacen(&node.to_string(), &client, 1);
-    }
-}
-
 fn hang_report(mut stuck: StuckRun) -> StoppedRun {
     let has_died = matches!(stuck.cause, HangCause::Abort | HangCause::StackOverflow);
     if let Some(check) = stuck.timeline.violation.as_mut().filter(|_| !has_died) {
-        check.lesson =
-            "All nodes share one thread, so no other task runs and no time passes while \
-            code loops or blocks. That includes the jobs of `spawn_blocking`. If the work is just \
-            large, lower the `rate`, shorten the `load`, or optimize the build."
-                .into();
+        check.lesson = "If the work is just large, lower the `rate`, shorten the `load`, or \
+                        optimize the build."
+            .into();
     }
     let report = format!("{}\n{}", stuck.heading, stuck.text(Some(Screen::PLAIN)));
-    if stuck.has_spoiled_process() {
-        // The harness would keep the message of a panic until all tests have ended.
-        _ = writeln!(std::io::stderr(), "\n{report}");
-        std::process::exit(101);
-    }
     StoppedRun { story: report, page: Some(RunPage::of(&stuck.timeline).to_html()) }
 }
 

@@ -3,38 +3,36 @@
 
 mod execute;
 mod processes;
+mod progress;
 mod report;
 mod runs;
 
 use crate::counts::{RunCounts, SharedCounts};
-use crate::system::PROCESS_PER_RUN;
+use crate::service::TokioService;
+use crate::settings::{MachineOptions, RunOptions};
+use crate::system::TokioSystem;
 use execute::Detail;
-use processes::RunProcesses;
+use progress::Progress;
 use runs::Runs;
 use sim_model::kit::{Origin, Suite};
 use sim_model::plan::Plan;
-use sim_streams::plans::NO_FAULTS;
+use sim_model::system::System;
+use sim_streams::plans::{self, NO_FAULTS};
 use sim_triage::evidence::Evidence;
 use sim_triage::layout::{format_count, joined, labelled};
 use sim_triage::seeds::Seeds;
 use std::io::Write;
 use std::ops::Range;
+use std::sync::Arc;
 
-/// Has the effect of `process_per_run`, for the command that repeats a failure.
-const PROCESS_VARIABLE: &str = "SHARDLAB_PROCESS_PER_RUN";
 const SEEDS_VARIABLE: &str = "SHARDLAB_SEEDS";
-
-#[derive(Clone, Copy, Default)]
-pub(crate) struct TestOptions {
-    pub(crate) has_process_per_run: bool,
-    pub(crate) is_without_replay: bool,
-}
 
 #[derive(Clone)]
 pub(crate) struct ServiceTest {
     pub(crate) suite: Suite,
     pub(crate) counts: SharedCounts,
-    pub(crate) options: TestOptions,
+    pub(crate) machine: Arc<MachineOptions>,
+    pub(crate) options: RunOptions,
 }
 
 /// How a search ends.
@@ -48,6 +46,29 @@ enum Verdict {
 }
 
 impl ServiceTest {
+    pub(crate) fn of<C: Clone + Send + 'static>(service: TokioService<C>) -> ServiceTest {
+        let TokioService { name, workload, serve, client, bugs, options, machine } = service;
+        let scenarios = plans::scenarios(&workload, "Mix the faults.");
+        let counts = SharedCounts::default();
+        let machine = Arc::new(machine);
+        let system = TokioSystem {
+            name,
+            workload,
+            serve,
+            client: client.into(),
+            bugs,
+            options,
+            machine: machine.clone(),
+            counts: counts.clone(),
+        };
+        let suite = Suite::of(System::BlackBox(Arc::new(system)), scenarios.iter());
+        ServiceTest { suite, counts, machine, options }
+    }
+
+    pub(crate) fn into_suite(self) -> Suite {
+        self.suite
+    }
+
     /// Panics with the report of the first run that fails.
     #[track_caller]
     pub(crate) fn pass(&self, seeds: u64) {
@@ -73,7 +94,16 @@ impl ServiceTest {
         if seeds.is_empty() {
             return Err("0 seeds test nothing; use at least 1".into());
         }
-        self.search_until_runs_repeat(bug, &seeds)
+        let runs = Runs::start(self)?;
+        match self.search(&runs, bug, &seeds)? {
+            Verdict::Passed(summary) => {
+                // The harness would hide the output of `eprint!`.
+                _ = write!(std::io::stderr(), "\n{summary}");
+                Ok(None)
+            }
+            Verdict::Failed(report) => Ok(Some(report)),
+            Verdict::Differs { plan, failure } => Err(report::difference(&runs, &plan, failure)?),
+        }
     }
 
     /// Panics with the report of the run, if it fails.
@@ -85,9 +115,7 @@ impl ServiceTest {
             // Shrinking may remove the last client. A service that refuses everything would then
             // pass.
             plan.final_phase.serve = true;
-            let needs_process = plan.settings.get(PROCESS_PER_RUN.name) == Some(&1);
-            plan.unset(PROCESS_PER_RUN.name);
-            let run = self.runs(needs_process)?.run(&plan, Detail::Report)?;
+            let run = Runs::start(self)?.run(&plan, Detail::Report)?;
             run.story.map_or(Ok(String::new()), Err)
         });
     }
@@ -96,48 +124,6 @@ impl ServiceTest {
         let checks = Vec::from_iter(self.suite.own_checks().iter().map(|it| it.id));
         let plan = Plan::from_json_with(json, &checks).map_err(|why| why.to_string())?;
         self.suite.check_fit(&plan).map(|()| plan)
-    }
-
-    fn runs(&self, needs_processes: bool) -> Result<Runs, String> {
-        let is_wanted = self.options.has_process_per_run
-            || std::env::var_os(PROCESS_VARIABLE).is_some_and(|it| it == "1");
-        let processes =
-            (needs_processes || is_wanted).then(|| RunProcesses::start(self.suite.name));
-        let processes =
-            processes.transpose().map_err(|why| format!("no process for a run: {why}"))?;
-        Ok(Runs::new(self.clone(), processes))
-    }
-
-    /// Runs share a process at first, because a test may read statics that its servers have set.
-    fn search_until_runs_repeat(
-        &self,
-        bug: Option<&str>,
-        seeds: &Range<u64>,
-    ) -> Result<Option<String>, String> {
-        let mut runs = self.runs(false)?;
-        let mut verdict = self.search(&runs, bug, seeds)?;
-        if let Verdict::Differs { failure, .. } = &verdict
-            && !runs.have_own_processes()
-            && let Ok(apart) = self.runs(true)
-        {
-            runs = apart;
-            verdict = match (self.search(&runs, bug, seeds)?, failure) {
-                (Verdict::Passed(_), Some(failure)) => return Err(report::lost_failure(failure)),
-                (Verdict::Differs { plan, failure: None }, _) => {
-                    Verdict::Differs { plan, failure: failure.clone() }
-                }
-                (verdict, _) => verdict,
-            };
-        }
-        match verdict {
-            Verdict::Passed(summary) => {
-                // The harness would hide the output of `eprint!`.
-                _ = write!(std::io::stderr(), "\n{summary}");
-                Ok(None)
-            }
-            Verdict::Failed(report) => Ok(Some(report)),
-            Verdict::Differs { plan, failure } => Err(report::difference(&runs, &plan, failure)?),
-        }
     }
 
     fn search(
@@ -153,6 +139,7 @@ impl ServiceTest {
         let repeats = !self.options.is_without_replay;
         let mut counts = RunCounts::default();
         let mut evidence = Evidence::default();
+        let mut progress = Progress::new(suite.name, 1 + with_faults.clone().count());
         for (scenario, seed) in [(NO_FAULTS, seeds.start)].into_iter().chain(with_faults) {
             let plan =
                 suite.plan(suite.scenario(scenario).expect("each service has it"), seed, bug);
@@ -160,6 +147,7 @@ impl ServiceTest {
             let name = format!("{scenario}, seed {seed}");
             let failure = run.summary.violation.as_ref().map(|it| format!("{name}: {}", it.detail));
             if repeats
+                && !report::is_slow(&run)
                 && (failure.is_some() || seed == seeds.start)
                 && runs.run(&plan, Detail::Summary)?.summary.digest != run.summary.digest
             {
@@ -176,14 +164,14 @@ impl ServiceTest {
                 return report::failure(runs, &plan, run).map(Verdict::Failed);
             }
             counts.add(run.counts);
+            progress.count_run();
             evidence.count(&run.summary);
         }
-        let apart = if runs.have_own_processes() { ", each in its own process" } else { "" };
         let rows = counts.rows().into_iter().flat_map(|(label, text)| labelled(label, &text));
         if let Some(doubt) = evidence.doubt(&[]).filter(|_| bug.is_none()) {
             return Err(format!("INCONCLUSIVE  {}: {doubt}\n{}", suite.name, joined(rows)));
         }
         let passed = format_count(evidence.passed(), "run");
-        Ok(Verdict::Passed(format!("PASSED  {}: {passed}{apart}\n{}", suite.name, joined(rows))))
+        Ok(Verdict::Passed(format!("PASSED  {}: {passed}\n{}", suite.name, joined(rows))))
     }
 }

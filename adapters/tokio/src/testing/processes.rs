@@ -1,4 +1,5 @@
-//! Gives each run a fresh process, so that all runs begin with the same statics and addresses.
+//! Gives each run a fresh process, so that all runs begin with the same statics and addresses, and
+//! the memory of crashed nodes is freed.
 //!
 //! A service consists of closures, which only its test can create. So the test starts its own
 //! program again, which executes that one test up to the same call. There it stops, and forks for
@@ -6,20 +7,21 @@
 //! statics.
 
 use super::execute::{Detail, FinishedRun, HANG_AFTER, StoppedRun, execute};
-use super::{PROCESS_VARIABLE, SEEDS_VARIABLE, ServiceTest};
+use super::{SEEDS_VARIABLE, ServiceTest};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use sim_model::plan::Plan;
-use sim_runner::Record;
-use sim_triage::worker_process::{WorkerProcess, message_prefix, send_to_parent};
+use sim_triage::worker_process::{
+    WorkerProcess, in_copy_of_process, message_prefix, send_to_parent,
+};
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
 use std::os::fd::AsFd;
 use std::os::unix::process::ExitStatusExt;
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::process::{Command, ExitStatus};
+use std::panic::resume_unwind;
+use std::process::{Command, ExitStatus, exit};
 use std::sync::mpsc::{Receiver, channel};
 use std::sync::{LazyLock, Mutex};
 
@@ -88,6 +90,14 @@ pub(super) struct RunProcesses {
     messages: Receiver<Option<WorkerMessage>>,
 }
 
+/// The test then counts the CPU time of its runs.
+impl Drop for RunProcesses {
+    fn drop(&mut self) {
+        self.worker.close();
+        self.worker.wait();
+    }
+}
+
 impl RunProcesses {
     pub(super) fn start(service: &str) -> io::Result<RunProcesses> {
         let (sender, messages) = channel();
@@ -141,17 +151,12 @@ fn own_test() -> io::Result<Command> {
         None => return Err(io::Error::other("the test calls the service from another thread")),
     };
     command.env(WORKER_VARIABLE, message_prefix());
-    command.env_remove(SEEDS_VARIABLE).env_remove(PROCESS_VARIABLE);
-    // Some hash tables take their seeds from addresses. Where this call is refused, as it is by
+    command.env_remove(SEEDS_VARIABLE);
+    // Keeps OpenSSL and its forks, such as aws-lc, from the random numbers of the processor.
+    command.env("OPENSSL_ia32cap", "~0x4000000000000000:~0x40000");
+    // Some hash tables take their seeds from addresses. Where Linux refuses this, as it does within
     // Docker, their runs repeat only within one `cargo test`.
-    #[cfg(target_os = "linux")]
-    // SAFETY: the closure makes one system call.
-    unsafe {
-        std::os::unix::process::CommandExt::pre_exec(&mut command, || {
-            libc::personality(libc::ADDR_NO_RANDOMIZE as libc::c_ulong);
-            Ok(())
-        });
-    }
+    crate::os::keep_addresses(&mut command);
     Ok(command)
 }
 
@@ -159,47 +164,26 @@ fn own_test() -> io::Result<Command> {
 fn serve(test: &ServiceTest, parent: &Parent) -> ! {
     _ = send_to_parent(&parent.prefix, &WorkerMessage::Reached(test.suite.name.into()));
     // The copy has only this thread, so nothing changes its memory between two runs.
-    in_copy(|| {
+    in_copy_of_process(|| {
         while (&parent.tasks).read_exact(&mut [0; "0\n".len()]).is_ok() {
-            let status = in_copy(|| answer(test, parent));
-            _ = send_to_parent(&parent.prefix, &WorkerMessage::Ended(status));
+            let status = in_copy_of_process(|| answer(test, parent).is_ok());
+            _ = send_to_parent(&parent.prefix, &WorkerMessage::Ended(status.into_raw()));
         }
+        true
     });
     exit(0)
 }
 
-fn answer(test: &ServiceTest, parent: &Parent) {
+fn answer(test: &ServiceTest, parent: &Parent) -> io::Result<()> {
     let (json, detail): (String, usize) = receive(&parent.tasks);
     let detail = [Detail::Summary, Detail::Trace, Detail::Report][detail];
     // The shrinker may set a time limit that no file could have.
     let plan = Plan::parse(&json).expect("the first process has written it");
-    // A recording moves the later allocations, so all runs have one.
-    let run = execute(test, &plan, detail, Record::Everything);
-    _ = send_to_parent(&parent.prefix, &WorkerMessage::Answer(Box::new(run)));
-}
-
-/// Calls the function in a copy of this process, and returns the exit status of the copy.
-fn in_copy(work: impl FnOnce()) -> i32 {
-    let mut status = 0;
-    // SAFETY: the harness's other thread waits for this test, and holds no lock. If the test has
-    // started a thread that holds one, the worst outcome is a run that hangs.
-    match unsafe { libc::fork() } {
-        0 => exit(catch_unwind(AssertUnwindSafe(work)).map_or(101, |()| 0)),
-        -1 => exit(1),
-        // SAFETY: `status` is valid for the write.
-        copy => unsafe { libc::waitpid(copy, &raw mut status, 0) },
-    };
-    status
+    send_to_parent(&parent.prefix, &WorkerMessage::Answer(Box::new(execute(test, &plan, detail))))
 }
 
 /// The other side sends nothing more until it has an answer, so the buffer takes only this line.
 fn receive<Task: DeserializeOwned>(tasks: &File) -> Task {
     let line = BufReader::new(tasks).lines().next().and_then(Result::ok);
     line.and_then(|line| serde_json::from_str(&line).ok()).unwrap_or_else(|| exit(1))
-}
-
-/// Ends a process without the exit handlers of the harness.
-fn exit(code: i32) -> ! {
-    // SAFETY: the call has no preconditions.
-    unsafe { libc::_exit(code) }
 }

@@ -2,6 +2,7 @@
 
 use super::execute::{Detail, FinishedRun, HANG_AFTER};
 use super::runs::Runs;
+use crate::checks::ENDLESS_LOOP;
 use sim_model::plan::Plan;
 use sim_triage::failure_report::finding_text;
 use sim_triage::layout::{joined, labelled};
@@ -17,10 +18,16 @@ const SHRINK_TIME: Duration = Duration::from_secs(300);
 /// Two runs that can differ may be equal by chance.
 const COMPARISONS: usize = 5;
 
+/// Whether each repetition of this failure would take long.
+pub(super) fn is_slow(run: &FinishedRun) -> bool {
+    run.summary.violation.as_ref().is_some_and(|it| it.check == ENDLESS_LOOP.id)
+}
+
 /// Shrinks a plan that has failed in `run`, saves it, and returns the report.
 pub(super) fn failure(runs: &Runs, plan: &Plan, run: FinishedRun) -> Result<String, String> {
     let (shrunk, run) = match runs.test.options.is_without_replay {
         true => (plan.clone(), run),
+        false if is_slow(&run) => (plan.clone(), runs.run(plan, Detail::Report)?),
         false => {
             let cost =
                 runs.test.suite.system.options().event_cost.mul_f64(run.summary.events as f64);
@@ -55,9 +62,8 @@ fn smallest(runs: &Runs, plan: &Plan, budget: u64) -> Result<Option<(Plan, Finis
     Ok(None)
 }
 
-pub(super) fn lost_failure(failure: &str) -> String {
-    let advice = "If a static from an earlier run can cause this, call `process_per_run`. Otherwise \
-                  call `without_replay`, which records each run and so can show its events.";
+fn lost_failure(failure: &str) -> String {
+    let advice = "Call `without_replay`, which reports each failure from the run that has it.";
     format!(
         "a run has failed, but does not fail again: {failure}\n{}",
         joined(labelled("Next", advice))
@@ -84,18 +90,8 @@ pub(super) fn difference(
         None if other == first => "unknown, because further runs were equal".into(),
         None => "in data that the trace does not show, such as encrypted or random bytes".into(),
     };
-    let source = match runs.have_own_processes() {
-        true => {
-            "Each run had a fresh process, so no static is the cause. Look for the process ID, a \
-             real file, the CPU's counter or random numbers, or a C library with entropy of its own, \
-             such as aws-lc."
-        }
-        false => {
-            "Look for state that outlives a run, such as a static or the counter of \
-             `futures::select!`. A fresh process for each run would avoid that, but could not be \
-             started: call `process_per_run` to see why."
-        }
-    };
+    let source = "Each run had a fresh process, so no static is the cause. Look for a real file, the \
+                  CPU's counter or random numbers, or a C library with entropy of its own.";
     let next = "To test the service as it is, call `without_replay`.";
     let rows = [("Where", &*place), ("Cause", source), ("Next", next)];
     let rows = rows.into_iter().chain(failure.as_deref().map(|it| ("Failure", it)));

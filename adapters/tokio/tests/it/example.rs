@@ -1,10 +1,10 @@
 //! A key/value server with a protocol of lines, and its test.
 
-use sim_tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufStream};
-use sim_tokio::net::{TcpListener, TcpStream};
 use sim_tokio::{ServerFault, ServiceNode, ServiceResult, TokioService};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufStream};
+use tokio::net::{TcpListener, TcpStream};
 
 /// Answers each line `KEY VALUE` with the previous value. Without a value, it only reads.
 async fn serve(_: ServiceNode) -> ServiceResult {
@@ -13,7 +13,7 @@ async fn serve(_: ServiceNode) -> ServiceResult {
     loop {
         let stream = listener.accept().await?.0;
         let map = map.clone();
-        sim_tokio::spawn(async move {
+        tokio::spawn(async move {
             let mut stream = BufStream::new(stream);
             let old = match read_line(&mut stream).await?.split_once(' ').ok_or("no key")? {
                 (key, "") => map.lock().unwrap().get(key).cloned(),

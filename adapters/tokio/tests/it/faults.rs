@@ -4,11 +4,12 @@ use crate::lab::{assert_has, run_servers, run_with, sleep, verdict};
 use labrpc::sim::DiskConditions;
 use sim::prelude::*;
 use sim::runner::Record;
-use sim_tokio::net::{TcpListener, TcpStream};
-use sim_tokio::{ServerFault, ServiceResult, TokioService, fs, wall_clock};
+use sim_tokio::{ServerFault, ServiceResult, TokioService};
 use std::future::pending;
-use std::time::UNIX_EPOCH;
+use std::time::{SystemTime, UNIX_EPOCH};
+use tokio::fs;
 use tokio::io::AsyncWriteExt;
+use tokio::net::{TcpListener, TcpStream};
 
 const EXCUSE_EXITS: &str = "disk_faults_excuse_exits";
 
@@ -17,7 +18,7 @@ fn excuse_exits(plan: &mut Plan) {
 }
 
 fn wall_millis() -> i64 {
-    wall_clock().duration_since(UNIX_EPOCH).unwrap().as_millis() as i64
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as i64
 }
 
 /// A service that is available as long as `work` runs.
@@ -145,6 +146,7 @@ fn corruption_of_any_file_flips_one_bit_of_data() {
         let mut log = fs::File::create("data/log").await?;
         log.set_len(1_000).await?;
         log.write_u32(u32::MAX).await?;
+        log.flush().await?;
         pending().await
     };
     for offset in [0, 1, 1_001, 4_000_000_006] {

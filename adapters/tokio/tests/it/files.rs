@@ -1,12 +1,12 @@
 //! The disk, when it is full and across crashes.
 
-use crate::lab::{assert_has, run, run_servers, run_with, sleep};
+use crate::lab::{run, run_servers, run_with, sleep};
 use labrpc::sim::{CrashTiming, Effect};
 use sim::prelude::*;
-use sim_tokio::{fs, std_fs};
 use std::collections::BTreeSet;
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
+use tokio::fs;
 use tokio::io::AsyncWriteExt;
 
 #[test]
@@ -14,7 +14,8 @@ fn a_write_to_a_full_disk_stores_what_fits() {
     let script = |_| async {
         fs::write("log", "abcd").await?;
         let mut log = fs::OpenOptions::new().write(true).open("log").await?;
-        let error = log.write_all(b"0123456789").await.unwrap_err();
+        log.write_all(b"0123456789").await?;
+        let error = log.flush().await.unwrap_err();
         Ok(format!("{:?} {}", error.kind(), fs::read_to_string("log").await?))
     };
     let small = |plan: &mut Plan| plan.disk.capacity = Some(6);
@@ -28,9 +29,10 @@ fn a_replaced_file_does_not_write_to_its_successor() {
         fs::write("b", "new").await?;
         fs::rename("b", "a").await?;
         old.write_all(b"old").await?;
+        old.flush().await?;
         Ok(fs::read_to_string("a").await?)
     });
-    assert_has(&said, "removed or replaced");
+    assert_eq!(said, "new");
 }
 
 #[test]
@@ -104,39 +106,15 @@ fn crash_at_third_write() -> Action {
 }
 
 #[test]
-fn a_crash_between_two_synchronous_writes_excuses_what_follows() {
-    for unwraps in [false, true] {
-        let faults = [(5, crash_at_third_write())];
-        let said = run_servers(
-            1,
-            &faults,
-            |_| {},
-            0,
-            move |_| async move {
-                if let Ok(text) = std_fs::read_to_string("log") {
-                    return Ok(text);
-                }
-                let mut log = std_fs::File::create("log")?;
-                sleep(10).await;
-                let result = (b'a'..=b'z').try_for_each(|letter| log.write_all(&[letter]));
-                assert!(result.is_ok() || !unwraps);
-                Ok(result.map(|()| "no crash".into())?)
-            },
-        );
-        assert_eq!(said, "ab");
-    }
-}
-
-#[test]
 fn a_crash_ends_a_blocking_job_at_once() {
     let said = run_with(0, &[(5, crash_at_third_write())], || async {
-        if let Ok(text) = std_fs::read_to_string("log") {
+        if let Ok(text) = std::fs::read_to_string("log") {
             return Ok(text);
         }
-        let mut log = std_fs::File::create("log")?;
+        let mut log = std::fs::File::create("log")?;
         sleep(10).await;
         let write = move || (b'a'..=b'z').for_each(|it| while log.write_all(&[it]).is_err() {});
-        sim_tokio::task::spawn_blocking(write).await?;
+        tokio::task::spawn_blocking(write).await?;
         Ok("no crash".into())
     });
     assert_eq!(said, "ab");
@@ -146,20 +124,20 @@ fn a_crash_ends_a_blocking_job_at_once() {
 fn synchronous_files_need_the_same_syncs() {
     let script = || async {
         let names = ["synced", "flag", "content", "directory/name"];
-        if std_fs::exists("synced")? {
-            let is_lost = |name: &&str| !std_fs::read(name).is_ok_and(|it| it == b"text");
+        if std::fs::exists("synced")? {
+            let is_lost = |name: &&str| !std::fs::read(name).is_ok_and(|it| it == b"text");
             return Ok(String::from_iter(
                 names.into_iter().filter(is_lost).flat_map(|it| [it, " "]),
             ));
         }
-        std_fs::create_dir("directory")?;
+        std::fs::create_dir("directory")?;
         for name in names {
             let flags = if name == "flag" { libc::O_DSYNC } else { 0 };
-            let mut options = std_fs::File::options();
+            let mut options = std::fs::File::options();
             options.append(true).create(true).custom_flags(flags).open(name)?.write_all(b"text")?;
         }
         for name in ["synced", "directory/name", "."] {
-            std_fs::File::open(name)?.sync_all()?;
+            std::fs::File::open(name)?.sync_all()?;
         }
         std::future::pending().await
     };
@@ -188,18 +166,44 @@ fn a_process_that_crashes_at_a_write_sees_no_error() {
     assert_eq!(said, "ab");
 }
 
+/// A store that relies on this result acknowledges a write that it has lost.
 #[test]
-fn another_task_can_write_between_two_writes() {
+fn a_sync_of_tokio_hides_a_failed_write_as_it_does_on_linux() {
+    let script = |_| async {
+        let mut file = fs::File::create("draft").await?;
+        file.write_all(b"text").await?;
+        let synced = file.sync_all().await;
+        Ok(format!("{synced:?} {:?}", fs::read_to_string("draft").await?))
+    };
+    let full = |plan: &mut Plan| plan.disk.capacity = Some(0);
+    assert_eq!(run_servers(1, &[], full, 0, script), r#"Ok(()) """#);
+}
+
+#[test]
+fn a_system_call_in_assembly_reaches_the_simulated_disk() {
     let said = run(|| async {
-        let append = |letter| async move {
-            let mut log = fs::OpenOptions::new().append(true).create(true).open("log").await?;
-            log.write_u8(letter).await?;
-            log.write_u8(letter).await
-        };
-        let one = tokio::spawn(append(b'a'));
-        let other = tokio::spawn(append(b'b'));
-        one.await?.and(other.await?)?;
-        Ok(fs::read_to_string("log").await?)
+        std::fs::write("old", "text")?;
+        rustix::fs::rename("old", "new")?;
+        Ok(std::fs::read_to_string("new")?)
     });
-    assert!(said == "abab" || said == "baba", "{said}");
+    assert_eq!(said, "text");
+    assert!(!std::fs::exists("new").unwrap());
+}
+
+/// Otherwise SQLite would take the locks of a dead process for its own.
+#[test]
+fn a_file_is_on_another_device_in_each_boot() {
+    let faults = [
+        (50, Action::Crash { who: Selector::All, power: false }),
+        (60, Action::Restart(Selector::All)),
+    ];
+    let said = run_with(0, &faults, || async {
+        let device = std::os::unix::fs::MetadataExt::dev(&std::fs::metadata(".")?).to_string();
+        if let Ok(earlier) = std::fs::read_to_string("device") {
+            return Ok((earlier != device).to_string());
+        }
+        std::fs::write("device", device)?;
+        std::future::pending().await
+    });
+    assert_eq!(said, "true");
 }

@@ -1,18 +1,15 @@
-//! A store in memory on axum with a client on hyper, and a mistake for each check.
+//! A store in memory on axum with a client on reqwest, and a mistake for each check.
 
 use crate::lab::{assert_has, sleep, verdict};
 use axum::{Router, routing::post};
-use http_body_util::BodyExt;
-use hyper_util::client::legacy::Client;
-use hyper_util::rt::TokioExecutor;
 use sim::prelude::DurationRange;
-use sim_tokio::net::{Connector, TcpListener};
 use sim_tokio::{ServerFault, ServiceResult, TokioService};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use tokio::net::TcpListener;
 
-type HttpClient = Client<Connector, String>;
+type HttpClient = reqwest::Client;
 
 async fn serve(address: &str) -> ServiceResult {
     let map = Arc::new(Mutex::new(BTreeMap::<String, String>::new()));
@@ -34,8 +31,7 @@ async fn serve(address: &str) -> ServiceResult {
 }
 
 async fn ask(client: HttpClient, command: String) -> ServiceResult<Option<String>> {
-    let reply = client.request(hyper::Request::post("http://s1/").body(command)?).await?;
-    let text = String::from_utf8(reply.collect().await?.to_bytes().into())?;
+    let text = client.post("http://s1/").body(command).send().await?.text().await?;
     Ok(Some(text).filter(|it| !it.is_empty()))
 }
 
@@ -43,7 +39,7 @@ fn store_with<F>(server: fn() -> F) -> TokioService<HttpClient>
 where
     F: Future<Output = ServiceResult> + Send + 'static,
 {
-    let connect = async |_| Ok(Client::builder(TokioExecutor::new()).build(Connector::new()));
+    let connect = async |_| Ok(HttpClient::builder().no_proxy().build()?);
     TokioService::new("memory", move |_| server(), connect)
         .get(|client, key| ask(client, format!("get {key}")))
         .put(async |client, key, value| ask(client, format!("put {key} {value}")).await.map(drop))

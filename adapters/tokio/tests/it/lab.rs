@@ -4,6 +4,10 @@ use sim::plan::Fault;
 use sim::prelude::*;
 use sim::runner::Record;
 use sim_tokio::{ServiceNode, ServiceResult, TokioService};
+use socket2::{SockRef, TcpKeepalive};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::Duration;
+use tokio::net::TcpStream;
 
 /// The check that fails and its detail, or `pass`.
 pub fn verdict(suite: &Suite, scenario: &str, seed: u64, edit: impl FnOnce(&mut Plan)) -> String {
@@ -58,10 +62,20 @@ pub fn idle_service() -> TokioService<()> {
 }
 
 pub async fn sleep(millis: u64) {
-    tokio::time::sleep(std::time::Duration::from_millis(millis)).await;
+    tokio::time::sleep(Duration::from_millis(millis)).await;
 }
 
 #[track_caller]
 pub fn assert_has(text: &str, part: &str) {
     assert!(text.contains(part), "`{part}` is not in: {text}");
+}
+
+pub fn keep_alive(stream: &TcpStream, interval: Duration, probes: u32) -> std::io::Result<()> {
+    let options = TcpKeepalive::new().with_time(interval).with_interval(interval);
+    SockRef::from(stream).set_tcp_keepalive(&options.with_retries(probes))
+}
+
+/// The message with which a test fails.
+pub fn failure_of(test: impl FnOnce()) -> String {
+    *catch_unwind(AssertUnwindSafe(test)).unwrap_err().downcast().unwrap()
 }

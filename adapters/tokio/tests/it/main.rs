@@ -1,9 +1,10 @@
 //! The tests of the package, as one program.
 
+#![cfg(target_os = "linux")]
+
 mod clients;
-#[cfg(target_os = "linux")]
 mod conformance;
-#[cfg(target_os = "linux")]
+mod endings;
 mod escapes;
 mod example;
 mod faults;
@@ -11,8 +12,9 @@ mod files;
 mod http;
 mod lab;
 mod planted;
-#[cfg(target_os = "linux")]
+mod redb_store;
 mod repeats;
 mod runtime;
 mod sockets;
+mod threads;
 mod verdicts;

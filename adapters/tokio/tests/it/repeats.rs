@@ -1,17 +1,12 @@
 //! Services whose runs differ, and what a test prints about its runs.
 
-use crate::lab::{assert_has, idle_service};
+use crate::lab::{assert_has, failure_of, idle_service};
 use futures::future::ready;
-use sim_tokio::net::UdpSocket;
 use sim_tokio::{ServerFault, TokioService};
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::{Command, Output};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
-
-fn failure_of(test: impl FnOnce()) -> String {
-    *catch_unwind(AssertUnwindSafe(test)).unwrap_err().downcast().unwrap()
-}
+use tokio::net::UdpSocket;
 
 /// The pause of each operation, and so the whole run, depends on the number.
 fn pausing(number: fn() -> u64) -> TokioService<()> {
@@ -59,7 +54,7 @@ fn a_failure_that_depends_on_a_static_is_shrunk_and_replays() {
     let report = failure_of(|| service().test(1));
     assert_has(&report, "C4 panicked: the third call of a process");
     assert_has(&report, "with 2 operations");
-    assert_has(&report, "SHARDLAB_PROCESS_PER_RUN=1 SHARDLAB_SEEDS=0..1 cargo test");
+    assert_has(&report, "SHARDLAB_SEEDS=0..1 cargo test");
     let directory = report.rsplit_once("Saved:").unwrap().1.trim();
     let plan = std::fs::read_to_string(format!("{directory}/shrunk.json")).unwrap();
     assert_has(&failure_of(|| service().replay(&plan)), "the third call of a process");
@@ -67,27 +62,16 @@ fn a_failure_that_depends_on_a_static_is_shrunk_and_replays() {
 
 #[test]
 fn runs_that_still_differ_show_where_and_can_go_on_without_replay() {
-    let service = || pausing(|| CALLS.fetch_add(1, Relaxed) + u64::from(std::process::id()));
-    static CALLS: AtomicU64 = AtomicU64::new(0);
+    let real_state = || std::fs::read("/proc/self/stat").unwrap().into_iter().map(u64::from).sum();
+    let service = || pausing(real_state).allow_real_path("/proc/self/stat");
     let report = failure_of(|| service().test(1));
-    for part in ["DIVERGED", "invokes Pause", "Run B continues", "process ID", "`without_replay`"] {
+    for part in ["DIVERGED", "invokes Pause", "Run B continues", "a real file", "`without_replay`"]
+    {
         assert_has(&report.split_whitespace().collect::<Vec<_>>().join(" "), part);
     }
     service().without_replay().test(1);
     let broken = service().operation("Break", async |(), _, _| panic!("broken"));
     assert_has(&failure_of(|| broken.without_replay().test(1)), "broken");
-}
-
-#[test]
-fn a_run_that_aborts_is_reported_with_its_events() {
-    let service =
-        || pausing(|| Vec::<u8>::with_capacity(std::hint::black_box(1 << 60)).len() as u64);
-    for service in [service(), service().process_per_run()] {
-        let report = failure_of(|| service.test(1));
-        for part in ["DIED  idle no-faults", "invokes Pause", "with_capacity`", "Saved:"] {
-            assert_has(&report, part);
-        }
-    }
 }
 
 /// Starts the current test again to call the function, and returns its status and its errors.
@@ -106,28 +90,29 @@ fn output_of(test: impl FnOnce()) -> (Option<i32>, String) {
 #[test]
 fn a_pass_says_what_it_has_tried() {
     let read = async |(), _, _| {
-        std::thread::sleep(Duration::from_secs(3_600));
         UdpSocket::bind("0.0.0.0:0").await?.send_to(b"lost", "s1:7").await?;
-        Ok(std::fs::read("Cargo.toml").map(drop)?)
+        assert!(!std::fs::exists("Cargo.toml")?);
+        Ok(())
     };
     let service = idle_service().operation("Read", read).rate(300).faults(&[ServerFault::Lossy]);
     let (status, said) = output_of(|| service.test(2));
     assert_eq!(status, Some(0));
-    for part in [
-        "idle: 3 runs\n",
-        " succeeded, 0 failed",
-        " lost packets",
-        "sleep`",
-        "`Cargo.toml` is read from",
-    ] {
+    for part in
+        ["idle: 3 runs\n", " succeeded, 0 failed", " lost packets", "has not found `/Cargo.toml`"]
+    {
         assert_has(&said, part);
     }
 }
 
 #[test]
-fn a_node_that_exits_does_not_pass() {
-    let (status, said) = output_of(|| pausing(|| std::process::exit(0)).test(1));
-    assert_eq!(status, Some(101));
-    assert_has(&said, "calls `std::process::exit`");
-    assert_has(&said, "no-faults, seed 0");
+#[cfg(target_arch = "x86_64")]
+fn the_counter_of_the_processor_follows_the_clock_of_the_node() {
+    let script = || async {
+        // SAFETY: the instruction has no preconditions.
+        let read = || unsafe { std::arch::x86_64::_rdtsc() };
+        let start = read();
+        std::thread::sleep(Duration::from_millis(300));
+        Ok(((read() - start) / 1_000_000).to_string())
+    };
+    assert_eq!(crate::lab::run(script), "300");
 }

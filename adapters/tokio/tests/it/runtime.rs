@@ -1,12 +1,14 @@
 //! Tasks, timers and panics.
 
 use crate::lab::{assert_has, idle_service, run, run_servers, run_with, sleep, verdict};
+use futures::{FutureExt, StreamExt};
+use labrpc::sim::{NoObserver, Setup, SimCommand, SimHandle};
 use sim::prelude::*;
 use sim::runner::Record;
-use sim_tokio::signal::unix::{SignalKind, signal};
-use sim_tokio::task::spawn_blocking;
-use sim_tokio::{BootRuntime, TokioService, std_fs};
+use sim_tokio::{BootRuntime, TokioService};
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use tokio::task::spawn_blocking;
 
 #[test]
 fn timers_follow_the_clock_of_the_node() {
@@ -59,30 +61,21 @@ fn blocking_jobs_use_the_disk_and_end_in_the_order_of_the_seed() {
         let (sender, mut order) = tokio::sync::mpsc::channel(8);
         for letter in 'a'..='h' {
             let sender = sender.clone();
-            spawn_blocking(move || sender.blocking_send(letter));
+            spawn_blocking(move || std::fs::exists("order").map(|_| sender.blocking_send(letter)));
         }
         drop(sender);
         let mut all = String::new();
         while let Some(letter) = order.recv().await {
             all.push(letter);
         }
-        spawn_blocking(|| std_fs::write("order", all)).await??;
-        Ok(sim_tokio::fs::read_to_string("order").await?)
+        spawn_blocking(|| std::fs::write("order", all)).await??;
+        Ok(tokio::fs::read_to_string("order").await?)
     };
     assert_eq!(run(script).len(), 8);
     assert_eq!(run(script), run(script));
-    assert_ne!(run(script), run_with(1, &[], script));
+    assert!((1..10).any(|seed| run_with(seed, &[], script) != run(script)));
     let said = run(|| async { Ok(spawn_blocking(|| panic!("in a job")).await?) });
     assert_has(&said, &format!("in a job (at {}", file!()));
-}
-
-#[test]
-fn a_task_may_catch_its_own_panic() {
-    let said = run(|| async {
-        let task = tokio::spawn(async { std::panic::catch_unwind(|| panic!("caught")).is_err() });
-        Ok(task.await?.to_string())
-    });
-    assert_eq!(said, "true");
 }
 
 #[test]
@@ -100,21 +93,16 @@ fn a_panic_is_reported_before_its_consequences() {
         Ok(format!("{:?}", receiver.await))
     });
     assert_has(&said, "panic: S1 panicked: the worker is broken");
-    let said = run(|| async {
-        tokio::spawn(async { std::panic::resume_unwind(Box::new("no hook sees this")) });
-        std::future::pending().await
-    });
-    assert!(said.starts_with("panic: "), "{said}");
 }
 
 #[test]
 fn a_panic_of_a_local_task_fails_the_run() {
     let serve = async |_| {
         let work = async {
-            sim_tokio::task::spawn_local(async { panic!("local") });
+            tokio::task::spawn_local(async { panic!("local") });
             std::future::pending().await
         };
-        sim_tokio::task::LocalSet::new().run_until(work).await
+        tokio::task::LocalSet::new().run_until(work).await
     };
     let service = TokioService::new("local", serve, async |_| Ok(()));
     let suite = service.operation("Idle", async |(), _, _| Ok(())).suite();
@@ -122,25 +110,11 @@ fn a_panic_of_a_local_task_fails_the_run() {
 }
 
 #[test]
-fn a_server_may_wait_for_signals_and_keep_values_that_are_not_send() {
-    let serve = async |_| {
-        let text = std::rc::Rc::new("no signal");
-        let mut terminate = signal(SignalKind::terminate())?;
-        sim_tokio::select! {
-            _ = sim_tokio::signal::ctrl_c() => Ok(()),
-            _ = terminate.recv() => Ok(()),
-            () = sleep(500) => Err((*text).into()),
-        }
-    };
-    let service = TokioService::new("signals", serve, async |_| Ok(()));
-    let suite = service.operation("Idle", async |(), _, _| Ok(())).suite();
-    assert_has(&verdict(&suite, "no-faults", 0, |_| {}), "no signal");
-}
-
-#[test]
-fn the_output_of_tracing_is_in_the_trace() {
+fn the_output_of_a_node_is_in_the_trace() {
     let service = idle_service().operation("Log", async |(), key, _| {
         tracing::info_span!("request", key).in_scope(|| tracing::warn!(retries = 2, "slow"));
+        log::info!("through log");
+        println!("through stdout");
         tracing::debug!("hidden");
         Ok(())
     });
@@ -150,6 +124,8 @@ fn the_output_of_tracing_is_in_the_trace() {
     let printed = timeline.events.iter().filter(|it| it.is_output() && it.lane > 1);
     let printed = String::from_iter(printed.map(|it| it.text.to_string()));
     assert_has(&printed, r#"WARN request{key="k0"}: slow retries=2"#);
+    assert_has(&printed, "INFO through log");
+    assert_has(&printed, "through stdout");
     assert!(!printed.contains("hidden"));
 }
 
@@ -200,29 +176,52 @@ fn a_panic_in_a_detached_task_fails_the_run_with_its_message_and_place() {
 }
 
 #[test]
-fn what_would_leave_the_simulation_fails_the_run() {
-    let blocking = run(|| async { Ok(tokio::task::spawn_blocking(String::new).await?) });
-    assert_has(&blocking, "need a real thread");
-    let file = run(|| async { Ok(tokio::fs::read_to_string("Cargo.toml").await?) });
-    assert_has(&file, "`sim_tokio::fs`");
-    let socket =
-        run(|| async { Ok(format!("{:?}", tokio::net::TcpListener::bind("127.0.0.1:0").await)) });
-    assert_has(&socket, "`tokio::net` would leave the simulation");
+fn a_server_may_keep_values_that_are_not_send() {
+    let serve = async |_| {
+        let text = std::rc::Rc::new("kept");
+        sleep(500).await;
+        Err((*text).into())
+    };
+    let service = TokioService::new("local", serve, async |_| Ok(()));
+    let suite = service.operation("Idle", async |(), _, _| Ok(())).suite();
+    assert_has(&verdict(&suite, "no-faults", 0, |_| {}), "kept");
+}
+
+/// What a node ends with, if this task runs on its bare runtime.
+fn on_bare_runtime<F>(task: fn(Env) -> F) -> String
+where
+    F: Future<Output = String> + Send + 'static,
+{
+    let setup = Setup {
+        seed: 0,
+        schedule: 0,
+        net: Default::default(),
+        limits: Default::default(),
+        observer: Box::new(NoObserver),
+    };
+    let (sender, mut results) = futures::channel::mpsc::unbounded();
+    let boot = move |env: Env| {
+        let sender = sender.clone();
+        let result = BootRuntime::start(&env).spawn(task(env));
+        result.map(move |it| _ = it.map(|text| sender.unbounded_send(text))).boxed()
+    };
+    let main = async move |sim: SimHandle| {
+        sim.add_node(NodeId(1), Default::default(), Arc::new(boot));
+        sim.execute(SimCommand::Boot { node: NodeId(1) });
+        results.next().await.unwrap()
+    };
+    let run = std::thread::spawn(|| labrpc::sim::run(setup, main).outcome);
+    run.join().unwrap().unwrap_or_else(|ending| format!("{ending:?}"))
 }
 
 #[test]
 fn a_task_of_the_node_and_a_bare_runtime_wait_for_each_other() {
-    let said = run(|| async {
-        let (env, (sender, answer)) = (Env::current(), tokio::sync::oneshot::channel());
-        env.clone().spawn(async move {
-            let task = BootRuntime::start(&env).spawn(async move {
-                sleep(5).await;
-                env.disk().append_and_sync("log", "entry").await.unwrap();
-                sim_tokio::fs::read_to_string("log").await
-            });
-            sender.send(task.await).unwrap();
-        });
-        Ok(answer.await???)
+    let said = on_bare_runtime(|env| async move {
+        sleep(5).await;
+        env.disk().append_and_sync("log", "entry").await.unwrap();
+        env.disk().len("log").await.unwrap().to_string()
     });
-    assert_eq!(said, "entry");
+    assert_eq!(said, "5");
+    let said = on_bare_runtime(|_| async { panic!("the task is broken") });
+    assert_has(&said, &format!("the task is broken (at {}", file!()));
 }

@@ -1,13 +1,13 @@
 //! TCP, UDP and host names. The package `sim-streams` tests more faults.
 
-use crate::lab::{assert_has, run, run_servers, sleep, verdict};
+use crate::lab::{assert_has, keep_alive, run, run_servers, sleep, verdict};
 use sim::prelude::*;
 use sim_tokio::TokioService;
-use sim_tokio::net::{TcpListener, TcpStream, UdpSocket, lookup_host};
 use std::collections::BTreeSet;
 use std::future::pending;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream, UdpSocket, lookup_host};
 
 #[test]
 fn more_than_a_window_arrives_in_order_and_then_ends() {
@@ -78,7 +78,7 @@ fn only_keep_alive_detects_a_peer_that_has_lost_power() {
         let second = Duration::from_secs(1);
         let mut plain = TcpStream::connect("s2:7").await?;
         let mut probing = TcpStream::connect("s2:7").await?;
-        probing.set_keepalive(second, second, 2)?;
+        keep_alive(&probing, second, 2)?;
         let error = probing.read_u8().await.unwrap_err();
         let hangs = tokio::time::timeout(20 * second, plain.read_u8()).await.is_err();
         Ok(format!("{:?} {hangs}", error.kind()))
@@ -87,15 +87,13 @@ fn only_keep_alive_detects_a_peer_that_has_lost_power() {
 }
 
 #[test]
-fn an_address_may_be_anything_that_has_to_string() {
-    async fn dial(to: impl ToString) -> std::io::Result<TcpStream> {
-        TcpStream::connect(to).await
-    }
+fn a_listener_of_ipv6_accepts_ipv4() {
     let said = run(|| async {
-        let _listener = TcpListener::bind("[::]:7").await?;
-        Ok(dial(Box::<str>::from("s1:7")).await?.peer_addr()?.to_string())
+        let listener = TcpListener::bind("[::]:7").await?;
+        let _near = TcpStream::connect("s1:7").await?;
+        Ok(format!("{} {}", listener.local_addr()?, listener.accept().await?.1.ip()))
     });
-    assert_eq!(said, "10.0.0.1:7");
+    assert_eq!(said, "[::]:7 ::ffff:10.0.0.1");
 }
 
 #[test]

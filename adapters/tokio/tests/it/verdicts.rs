@@ -4,13 +4,13 @@ use crate::lab::{assert_has, idle_service, sleep, verdict};
 use futures::future::{FutureExt, select_ok, try_join_all};
 use sim::plan::Fault;
 use sim::prelude::{Action, Selector, SimDuration};
-use sim_tokio::io::{AsyncReadExt, AsyncWriteExt};
-use sim_tokio::net::{TcpListener, TcpStream};
 use sim_tokio::{ServerFault, ServiceNode, ServiceResult, TokioService};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
 
 async fn ask(host: String, depth: u8) -> ServiceResult {
     let mut stream = TcpStream::connect((host, 7000)).await?;
@@ -25,7 +25,7 @@ async fn relay(node: ServiceNode, needs_all: bool) -> ServiceResult {
         let mut stream = listener.accept().await?.0;
         let mut peers = node.hosts().to_vec();
         peers.remove(node.index());
-        sim_tokio::spawn(async move {
+        tokio::spawn(async move {
             let calls = peers.into_iter().map(|peer| ask(peer, 1).boxed());
             match stream.read_u8().await? {
                 0 if needs_all => _ = try_join_all(calls).await?,

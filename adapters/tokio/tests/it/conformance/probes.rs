@@ -1,10 +1,9 @@
-//! The probes, which are compiled once for tokio and once for the simulator. A probe must not
-//! depend on timing, on a name server or on the type of the host's file system.
+//! The probes. A probe must not depend on timing, on a name server or on the type of the host's
+//! file system.
 
 #![allow(clippy::nonsensical_open_options, reason = "a probe checks that they are refused")]
 
 use super::socket_probes::{pair, rest_of};
-use super::{fs, net};
 use crate::conformance::ProbeResults;
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
@@ -12,6 +11,7 @@ use std::io::{self, SeekFrom};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use tokio::io::{AsyncReadExt, AsyncSeekExt, AsyncWriteExt};
+use tokio::{fs, net};
 
 pub(crate) async fn probe(root: &str) -> io::Result<ProbeResults> {
     let root = Path::new(root);
@@ -160,10 +160,10 @@ async fn closes(out: &mut ProbeResults) -> io::Result<()> {
     out.add("first-write-after-close", near.write_u8(1).await);
     out.add("later-write-after-close", write_until_error(&mut near).await);
 
-    let (mut near, _far) = pair().await?;
-    let bytes = vec![0; 1 << 20];
-    let buffered = near.write(&bytes).await?;
-    out.add("send-buffer", Ok(buffered == 128 * 1024));
+    let (near, _far) = pair().await?;
+    near.writable().await?;
+    let full = std::iter::repeat_with(|| near.try_write(&[0; 1 << 16])).find_map(Result::err);
+    out.add("send-buffer-fills", Ok(full.map(|why| why.kind())));
     Ok(())
 }
 

@@ -1,12 +1,12 @@
 //! The probes of addresses, halves, readiness, UDP and Unix sockets.
 
-use super::net::{self, ToSocketAddrs};
 use crate::conformance::ProbeResults;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, Interest};
+use tokio::net::{self, ToSocketAddrs};
 
 pub(super) async fn probe(root: &Path, out: &mut ProbeResults) -> io::Result<()> {
     addresses(out).await?;
@@ -163,5 +163,18 @@ async fn unix(root: &Path, out: &mut ProbeResults) -> io::Result<()> {
     drop(listener);
     out.add("unix-refused", net::UnixStream::connect(&path).await.map(drop));
     out.add("unix-stale-file", net::UnixListener::bind(&path).map(drop));
+
+    let (mut near, mut far) = net::UnixStream::pair()?;
+    near.write_all(b"request").await?;
+    near.shutdown().await?;
+    out.add("unix-pair", rest_of(&mut far).await);
+    let (blocking, _peer) =
+        socket2::Socket::pair(socket2::Domain::UNIX, socket2::Type::STREAM, None)?;
+    let mut byte = [std::mem::MaybeUninit::uninit()];
+    out.add("unix-pair-without-waiting", blocking.recv_with_flags(&mut byte, libc::MSG_DONTWAIT));
+    let (mut writer, mut reader) = net::unix::pipe::pipe()?;
+    writer.write_all(b"text").await?;
+    drop(writer);
+    out.add("pipe", rest_of(&mut reader).await);
     Ok(())
 }

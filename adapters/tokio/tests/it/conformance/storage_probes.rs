@@ -1,11 +1,12 @@
 //! The probes of whole directories, and of the synchronous files that storage code uses.
 
-use super::{fs, std_fs, task};
 use crate::conformance::ProbeResults;
 use std::collections::BTreeSet;
 use std::io::{self, BufRead, BufReader, Read, Seek, Write};
+use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
+use tokio::{fs, task};
 
 pub(super) async fn probe(root: &Path, out: &mut ProbeResults) -> io::Result<()> {
     let root = root.join("storage");
@@ -23,7 +24,6 @@ async fn directories(root: &Path, out: &mut ProbeResults) -> io::Result<()> {
     out.add("mkdir-with-slash", fs::create_dir(root.join("b/")).await);
     fs::write(&file, "text").await?;
     out.add("copy", fs::copy(&file, a.join("copy")).await);
-    out.add("hard-link", fs::hard_link(&file, root.join("link")).await);
     out.add("read-link", fs::read_link(&file).await);
     out.add("modification-time", fs::metadata(&file).await?.modified().map(drop));
     out.add("canonical", Ok(fs::canonicalize(a.join("inner/..")).await?.ends_with("storage/a")));
@@ -48,7 +48,7 @@ async fn directories(root: &Path, out: &mut ProbeResults) -> io::Result<()> {
 
 fn synchronous(root: &Path, out: &mut ProbeResults) -> io::Result<()> {
     let path = root.join("log");
-    let mut log = std_fs::File::create_new(&path)?;
+    let mut log = std::fs::File::create_new(&path)?;
     writeln!(&log, "one")?;
     writeln!(log.try_clone()?, "two")?;
     log.write_all_at(b"T", 4)?;
@@ -58,22 +58,41 @@ fn synchronous(root: &Path, out: &mut ProbeResults) -> io::Result<()> {
     out.add("lines", BufReader::new(&log).lines().collect::<io::Result<Vec<_>>>());
     out.add("read-past-end", log.read_exact_at(&mut [0; 2], 7));
 
-    let other = std_fs::File::open(&path)?;
+    let other = std::fs::File::open(&path)?;
     log.lock()?;
     out.add("lock-taken", other.try_lock_shared().map_err(io::Error::from));
     log.unlock()?;
     out.add("lock-released", other.try_lock().map_err(io::Error::from));
 
-    std_fs::write(root.join("new"), "compacted")?;
-    std_fs::rename(root.join("new"), &path)?;
+    std::fs::write(root.join("new"), "compacted")?;
+    std::fs::rename(root.join("new"), &path)?;
     let mut old = String::new();
     out.add("read-replaced-file", (&other).read_to_string(&mut old).map(|_| old));
     out.add("sync-replaced-file", log.sync_all());
-    out.add("exists", std_fs::exists(root.join("new")));
-    let mut entries = std_fs::read_dir(root)?.flatten();
+    out.add("exists", std::fs::exists(root.join("new")));
+    out.add("mapping", through_mapping(&root.join("mapped")));
+    let mut entries = std::fs::read_dir(root)?.flatten();
     out.add(
         "entry-size",
         entries.find(|it| it.path() == path).unwrap().metadata().map(|it| it.len()),
     );
     Ok(())
+}
+
+/// What a shared mapping shows of a write, and what the file then shows of a store.
+fn through_mapping(path: &Path) -> io::Result<(u8, String)> {
+    let file = std::fs::File::create_new(path)?;
+    file.write_all_at(b"abc", 0)?;
+    let access = libc::PROT_READ | libc::PROT_WRITE;
+    // SAFETY: all accesses are within the mapping, before it is removed.
+    unsafe {
+        let start =
+            libc::mmap(std::ptr::null_mut(), 3, access, libc::MAP_SHARED, file.as_raw_fd(), 0);
+        file.write_all_at(b"A", 0)?;
+        libc::madvise(start, 3, libc::MADV_DONTNEED);
+        let seen = start.cast::<u8>().read_volatile();
+        start.cast::<u8>().add(1).write_volatile(b'B');
+        libc::munmap(start, 3);
+        Ok((seen, std::fs::read_to_string(path)?))
+    }
 }

@@ -2,13 +2,14 @@
 
 use super::lines::{PORT, StoreLines};
 use super::log::{LogFile, checksum};
+use crate::lab::keep_alive;
 use sim_tokio::ServiceNode;
-use sim_tokio::net::{TcpStream, lookup_host};
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::io::BufReader;
+use tokio::net::{TcpStream, lookup_host};
 use tokio::time::{sleep, timeout};
 
 const DIAL_TIMEOUT: Duration = Duration::from_millis(300);
@@ -71,7 +72,7 @@ impl Backup {
     async fn follow(&self, file: &mut LogFile, records: &mut Vec<String>) -> io::Result<()> {
         let mut primary = self.dial().await?;
         if !self.node.has_bug("no-keep-alive") {
-            primary.0.get_ref().set_keepalive(PROBE_EVERY, PROBE_EVERY, PROBES)?;
+            keep_alive(primary.0.get_ref(), PROBE_EVERY, PROBES)?;
         }
         let request = format!("follow {} {}", records.len(), checksum(&records.join("\n")));
         let acknowledged: usize = primary.ask(&request).await?.parse().map_err(io::Error::other)?;

@@ -1,8 +1,8 @@
 //! The store's protocol.
 
-use sim_tokio::net::TcpStream;
 use std::io::{self, ErrorKind};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::net::TcpStream;
 
 pub(super) const PORT: u16 = 7000;
 

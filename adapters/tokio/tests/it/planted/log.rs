@@ -1,9 +1,9 @@
 //! A file with a line `CHECKSUM NUMBER RECORD` for each record.
 
 use sim_tokio::ServiceNode;
-use sim_tokio::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::time::Duration;
+use tokio::fs::{self, File};
 use tokio::io::AsyncWriteExt;
 use tokio::time::{sleep, timeout};
 

@@ -2,7 +2,7 @@
 
 use super::lines::StoreLines;
 use super::log::{LogFile, checksum};
-use sim_tokio::{ServiceNode, wall_clock};
+use sim_tokio::ServiceNode;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
@@ -34,7 +34,7 @@ impl Primary {
             return Ok(format!("ok {}", self.value_of(key)));
         }
         let mut file = self.file.lock().await;
-        let time = wall_clock().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let time = std::time::SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let record = format!("{:020} {request}", time.as_micros());
         let count = file.append(&record).await;
         self.records.send_modify(|records| records.push(record));

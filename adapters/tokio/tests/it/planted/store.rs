@@ -5,11 +5,11 @@ use super::lines::{PORT, StoreLines};
 use super::log::LogFile;
 use super::primary::Primary;
 use sim_tokio::ServerFault::{AddressChanges, Corruption, LostDisks};
-use sim_tokio::net::{TcpListener, TcpStream};
 use sim_tokio::{ServiceNode, ServiceResult, TokioService};
 use std::io::ErrorKind;
 use std::sync::Arc;
 use tokio::io::BufReader;
+use tokio::net::{TcpListener, TcpStream};
 
 #[derive(Clone)]
 enum StoreRole {
