@@ -1,8 +1,8 @@
 //! Lets `src/os/library.rs` answer for the clocks and the entropy of the C library.
 //!
 //! madsim already defines these functions, so a second definition would not link. A linker script
-//! can reassign the names. A package cannot pass options to the linker of its users, but it can name
-//! a library, and the linker reads a library that is text as a script.
+//! can reassign the names. A package cannot pass options to the linker of its users, but it can
+//! name a library, and the linker reads a library that is text as a script.
 
 use std::path::PathBuf;
 use std::{env, fs, io};

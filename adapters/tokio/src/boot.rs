@@ -1,7 +1,7 @@
 //! A runtime of tokio for the adapter of a library, which one task of the simulator steps.
 //!
-//! The runtime is paused, and is stepped each millisecond, because tokio does not tell when its next
-//! timer is due.
+//! The runtime is paused, and is stepped each millisecond, because tokio does not tell when its
+//! next timer is due.
 
 use crate::logs;
 use futures::FutureExt;
@@ -24,8 +24,8 @@ const ROUNDS: u32 = 32;
 /// A runtime of tokio that lasts as long as one boot of a simulated node.
 ///
 /// Its clock is that of the node, `select!` follows the seed, and a panic in any task fails the
-/// run. Its tasks may wait for the futures of `Env`, and continue within a millisecond. They have no
-/// sockets, files or threads. A clone refers to the same runtime.
+/// run. Its tasks may wait for the futures of `Env`, and continue within a millisecond. They have
+/// no sockets, files or threads. A clone refers to the same runtime.
 #[derive(Clone)]
 pub struct BootRuntime {
     handle: Handle,

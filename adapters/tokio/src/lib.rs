@@ -5,8 +5,8 @@
 //!
 //! Run it with `RUSTFLAGS='--cfg madsim --cfg tokio_unstable' cargo test`.
 //!
-//! * [`TokioService`] describes the servers and their client, and runs the test. The system calls of
-//!   their threads reach a simulated network and disk.
+//! * [`TokioService`] describes the servers and their client, and runs the test. The system calls
+//!   of their threads reach a simulated network and disk.
 //! * [`BootRuntime`] is a runtime of tokio alone, for the adapter of a library.
 //!
 //! `docs/how-to/test-a-tokio-service.md` is the guide.
@@ -28,6 +28,7 @@ mod checks;
 mod client;
 #[cfg(simulated_os)]
 mod counts;
+mod launch;
 #[cfg(simulated_os)]
 mod live_tasks;
 mod logs;

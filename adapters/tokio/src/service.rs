@@ -2,11 +2,9 @@
 
 use crate::ServerFault;
 use crate::settings::{MachineOptions, RunOptions};
-use crate::testing::ServiceTest;
 use crate::user_code::{ClientCode, ServerFn, ServiceNode, ServiceResult, UserFn};
 use futures::TryFutureExt;
 use labrpc::sim::SimDuration;
-use sim_model::kit::Suite;
 use sim_model::system::BugInfo;
 use sim_streams::{APPEND, DELETE, GET, PUT, STORE_CALLS, SWAP};
 use sim_streams::{ForbiddenErrors, ServerWorkload};
@@ -37,8 +35,8 @@ fn done((): ()) -> Option<String> {
 }
 
 impl<C: Clone + Send + 'static> TokioService<C> {
-    /// `serve` runs at each boot of a server, and returns only after SIGTERM. `connect` creates a client from
-    /// the names of all servers, of which it should try the first one first.
+    /// `serve` runs at each boot of a server, and returns only after SIGTERM. `connect` creates a
+    /// client from the names of all servers, of which it should try the first one first.
     pub fn new<S, F>(
         name: &'static str,
         serve: impl Fn(ServiceNode) -> S + Send + Sync + 'static,
@@ -196,59 +194,5 @@ impl<C: Clone + Send + 'static> TokioService<C> {
         let mut service = self.operation(&name, move |client, _, _| call(client));
         service.workload.operations.remove(&name);
         service
-    }
-
-    /// The scenarios, for `sim::cli::main`.
-    ///
-    /// # Panics
-    /// If the operations leave nothing to check.
-    pub fn suite(self) -> Suite {
-        self.into_test().into_suite()
-    }
-
-    fn into_test(self) -> ServiceTest {
-        let TokioService { name, workload, .. } = &self;
-        let has = |name: &str| workload.operations.contains_key(name);
-        let is_store = workload.operations.is_empty() || STORE_CALLS.into_iter().any(has);
-        assert!(
-            !is_store || (has(GET) && (has(PUT) || has(APPEND))),
-            "no result of `{name}` would be checked; it needs `get`, and `put` or `append`"
-        );
-        let (quorum, servers) = (workload.quorum(), workload.nodes);
-        assert!(quorum <= servers, "`quorum` is {quorum}, but `servers` is {servers}");
-        workload.check_targets().unwrap_or_else(|why| panic!("{why}"));
-        ServiceTest::of(self)
-    }
-
-    /// Runs the service without faults, and then under mixed faults and with failing disks for this
-    /// many seeds. `SHARDLAB_SEEDS` selects other seeds. A pass prints how many operations and
-    /// faults the runs had.
-    ///
-    /// # Panics
-    /// With the report of the first run that fails. Its plan, a shrunk plan and a page are then in
-    /// the directory `failures`. Also if a run of the first seed does not repeat, or if almost no
-    /// operation succeeds in most runs.
-    #[track_caller]
-    pub fn test(self, seeds: u64) {
-        self.into_test().pass(seeds);
-    }
-
-    /// Like [`test`](Self::test) with a planted bug. Returns the report of the failure.
-    ///
-    /// # Panics
-    /// If no run fails, if the run also fails without the bug, or if there is no such bug.
-    #[track_caller]
-    pub fn detect(self, bug: &str, seeds: u64) -> String {
-        assert!(self.bugs.iter().any(|it| it.name == bug), "declare `{bug}` with `bug` first");
-        self.into_test().detect(bug, seeds)
-    }
-
-    /// Runs a saved plan, given as JSON.
-    ///
-    /// # Panics
-    /// With a report if the run fails, or if the plan does not fit the service.
-    #[track_caller]
-    pub fn replay(self, plan: &str) {
-        self.into_test().replay(plan);
     }
 }

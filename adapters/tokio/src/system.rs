@@ -193,6 +193,7 @@ impl<C: Clone + Send + 'static> TokioRun<C> {
     /// A boot sets the wall clock, which then drifts with the monotonic one.
     fn machine(&self, env: Env) -> Machine {
         let date = self.cluster.options.date.map(|it| it + self.referee.now().since(Time::ZERO));
+        // tidy: allow(pure): within a run, this clock is simulated.
         let date = date.unwrap_or_else(SystemTime::now).duration_since(UNIX_EPOCH);
         Machine {
             cluster: self.cluster.clone(),

@@ -11,9 +11,9 @@ use std::collections::BTreeMap;
 /// The descriptor of `/`.
 pub const ROOT: u32 = 3;
 const DESCRIPTORS: std::ops::Range<u32> = 5..1024;
-pub const PAGE: u64 = 4096;
+pub(crate) const PAGE: u64 = 4096;
 /// A file that is removed while it is open gets this prefix, to which no path leads.
-pub const ORPHAN: &str = "../";
+pub(crate) const ORPHAN: &str = "../";
 
 /// Types of files in WASI.
 pub const DEVICE: u64 = 2;

@@ -1,7 +1,7 @@
 //! The rules of Linux for the files and sockets of a process, on a simulated disk and network.
 //!
-//! The process is the *guest*. `sim-wasm` passes on the calls of a Go program, and `sim-tokio` those
-//! of a Rust service. Constants and structures have the form that WASI gives them.
+//! The process is the *guest*. `sim-wasm` passes on the calls of a Go program, and `sim-tokio`
+//! those of a Rust service. Constants and structures have the form that WASI gives them.
 
 mod errors;
 mod files;

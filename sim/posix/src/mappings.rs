@@ -195,7 +195,7 @@ impl GuestFiles {
                 ((start - part.start) / PAGE * PAGE) as usize..(end - part.start) as usize;
             clean_pages.extract_if(changed, |_, _| true).for_each(drop);
             let place = memory.free_slice(*at + (start - part.start) as u32, (end - start) as u32);
-            let place = place.ok().expect("`map` has used this memory");
+            let place = place.expect("`map` has used this memory");
             match &bytes {
                 Some(it) => place.copy_from_slice(&it[(start - offset) as usize..][..place.len()]),
                 None => place.fill(0),

@@ -27,7 +27,7 @@ static IS_COPY: AtomicBool = AtomicBool::new(false);
 #[allow(unsafe_code, reason = "the standard library cannot copy a process")]
 pub fn in_copy_of_process(work: impl FnOnce() -> bool) -> ExitStatus {
     let mut status = 1 << 8;
-    // SAFETY: `status` is valid for the write. A lock of another thread can only make the copy hang.
+    // SAFETY: `status` is valid for the write. A lock of another thread only hangs the copy.
     unsafe {
         match libc::fork() {
             -1 => {}

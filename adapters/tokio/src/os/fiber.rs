@@ -27,6 +27,8 @@ thread_local! {
     static GUEST: Cell<*const Guest> = const { Cell::new(std::ptr::null()) };
 }
 
+type HostWork<'a> = Pin<&'a mut (dyn Future<Output = ()> + Send + 'a)>;
+
 /// What a thread asks of the host. The answer is a number.
 pub(crate) enum Request {
     Call(SystemCall),
@@ -37,7 +39,7 @@ pub(crate) enum Request {
     /// The answer is the IPv4 address, or an error of `getaddrinfo`.
     Resolve(String),
     /// See [`on_host`].
-    Await(Pin<&'static mut (dyn Future<Output = ()> + Send)>),
+    Await(HostWork<'static>),
     /// The thread has finished with this result.
     Finish(usize),
     End(Box<Ending>),
@@ -186,12 +188,10 @@ fn guest() -> &'static Guest {
 pub(crate) fn on_host<T: Send>(work: impl Future<Output = T> + Send) -> T {
     let mut result = None;
     {
-        let work: Pin<&mut (dyn Future<Output = ()> + Send)> =
-            pin!(async { result = Some(work.await) });
+        let work = pin!(async { result = Some(work.await) });
         // SAFETY: the future stays on this stack until the host has finished with it.
-        guest().ask(Request::Await(unsafe {
-            std::mem::transmute::<Pin<&mut (dyn Future<Output = ()> + Send + '_)>, _>(work)
-        }));
+        let work = unsafe { std::mem::transmute::<HostWork<'_>, HostWork<'static>>(work) };
+        guest().ask(Request::Await(work));
     }
     result.expect("the host has awaited it")
 }

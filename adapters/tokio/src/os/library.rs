@@ -11,9 +11,9 @@ use madsim::time::TimeHandle;
 use std::cell::Cell;
 use std::ffi::{CStr, CString};
 use std::hint::black_box;
-// tidy: allow(pure): these are the functions behind `std::time`, and an address is a plain value.
+use std::net::Ipv4Addr;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use std::{net::Ipv4Addr, time::Duration, time::Instant, time::UNIX_EPOCH};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 /// A thread that reads the clock this often without a request seems to wait for it.
 const READINGS_PER_TURN: u32 = 256;

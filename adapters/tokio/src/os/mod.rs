@@ -1,8 +1,8 @@
 //! Runs unchanged code so that each of its system calls comes to the simulator. This module has
 //! all the `unsafe` code of the package, and knows nothing of files or sockets.
 //!
-//! A run has one real thread. Its code is either that of the simulator, which is the *host*, or that
-//! of a node, which is a *guest*.
+//! A run has one real thread. Its code is either that of the simulator, which is the *host*, or
+//! that of a node, which is a *guest*.
 //!
 //! * [`fiber`]: each thread of a node is a coroutine with thread-locals of its own. It runs until
 //!   it has a [`Request`], which the host answers.

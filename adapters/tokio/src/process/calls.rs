@@ -16,7 +16,7 @@ const MEMORY_BYTES: u64 = 4 << 30;
 /// A thread that yields is waiting for something, so that counts as this many calls.
 const CALLS_OF_YIELD: u32 = 50;
 
-// tidy: allow(pure): libraries register a handler once for the real process, and note that in statics.
+// tidy: allow(pure): libraries register a handler only once in the real process.
 static SIGTERM_HANDLER: Mutex<Option<SignalHandler>> = Mutex::new(None);
 
 pub(crate) fn sigterm_handler() -> Option<SignalHandler> {

@@ -7,17 +7,15 @@
 use super::Process;
 use super::calls::refusal;
 use super::errors::{Answer, CallError, from_linux};
+use super::objects::{Description, Device, Object};
 use super::paths::real_path_of;
 use super::pipes::PipeEnd;
-use super::polling::{Epoll, Watchers};
-use super::sockets::Socket;
-use crate::os::SystemCall;
+use crate::os::{Address, SystemCall};
 use labrpc::lock;
 use libc::*;
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicI32, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicI32, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, Weak};
-use std::task::Waker;
 
 /// The lower numbers are those of the real process.
 const FIRST: c_int = 100_000;
@@ -29,69 +27,6 @@ pub(super) struct DescriptorTable {
     open: Mutex<BTreeMap<c_int, Arc<Description>>>,
     /// The descriptors before this one belong to earlier runs.
     first: c_int,
-}
-
-/// What one or more descriptors refer to.
-pub(super) struct Description {
-    pub(super) object: Object,
-    /// As `F_GETFL` returns them.
-    pub(super) flags: AtomicI32,
-    pub(super) watchers: Arc<Watchers>,
-    /// Wakes the watchers.
-    pub(super) waker: Waker,
-    owner: Weak<Process>,
-}
-
-pub(super) enum Object {
-    /// With its number in `sim-posix`.
-    File(u32),
-    Socket(Socket),
-    Pipe(PipeEnd),
-    /// An `eventfd`.
-    Counter(AtomicU64),
-    Epoll(Arc<Epoll>),
-    Device(Device),
-    /// A copy of a Unix socket of the real process. tokio's signals arrive through one.
-    RealSocket(c_int),
-}
-
-#[derive(Clone, Copy)]
-pub(super) enum Device {
-    Null,
-    Random,
-    /// Its lines appear in the trace.
-    Output,
-}
-
-impl Description {
-    fn new(object: Object, flags: c_int, owner: Weak<Process>) -> Arc<Description> {
-        let watchers = match &object {
-            Object::Pipe(end) => end.watchers.clone(),
-            Object::Epoll(epoll) => epoll.watchers.clone(),
-            _ => Arc::default(),
-        };
-        let flags = AtomicI32::new(flags & (O_ACCMODE | O_NONBLOCK | O_APPEND));
-        Arc::new(Description { object, flags, waker: watchers.clone().into(), watchers, owner })
-    }
-
-    pub(super) fn blocks(&self) -> bool {
-        self.flags.load(Relaxed) & O_NONBLOCK == 0
-    }
-
-    fn set_blocking(&self, blocks: bool) {
-        let others = self.flags.load(Relaxed) & !O_NONBLOCK;
-        self.flags.store(if blocks { others } else { others | O_NONBLOCK }, Relaxed);
-    }
-}
-
-impl Drop for Description {
-    fn drop(&mut self) {
-        match (&self.object, self.owner.upgrade()) {
-            (Object::File(file), Some(owner)) => lock(&owner.closed_files).push(*file),
-            (Object::Socket(socket), Some(owner)) => _ = lock(&owner.sockets).close(socket.number),
-            _ => {}
-        }
-    }
 }
 
 impl Default for DescriptorTable {
@@ -146,6 +81,31 @@ impl Process {
     pub(super) fn open(self: &Arc<Self>, object: Object, flags: c_int) -> usize {
         let description = Description::new(object, flags, Arc::downgrade(self));
         self.machine.cluster.descriptors.insert(description)
+    }
+
+    pub(super) fn pipe(self: &Arc<Self>, out: Address, flags: c_int) -> Answer {
+        let [reader, writer] = PipeEnd::pair(false).map(Object::Pipe);
+        out.write([
+            self.open(reader, flags) as c_int,
+            self.open(writer, flags | O_WRONLY) as c_int,
+        ])?;
+        Ok(0)
+    }
+
+    pub(super) fn socket_pair(self: &Arc<Self>, kind: c_int, out: Address) -> Answer {
+        if kind & !(SOCK_NONBLOCK | SOCK_CLOEXEC) != SOCK_STREAM {
+            return Err(CallError::unsupported("opens a pair of sockets that are no streams"));
+        }
+        let open = |end| self.open(Object::Pipe(end), kind & SOCK_NONBLOCK | O_RDWR) as c_int;
+        out.write(PipeEnd::pair(true).map(open))?;
+        Ok(0)
+    }
+
+    pub(super) fn counter(self: &Arc<Self>, count: u32, flags: c_int) -> Answer {
+        if flags & EFD_SEMAPHORE != 0 {
+            return Err(CallError::unsupported("uses an `eventfd` as a semaphore"));
+        }
+        Ok(self.open(Object::Counter(u64::from(count).into()), flags | O_RDWR))
     }
 
     /// `None` for a descriptor of the real process.

@@ -2,22 +2,13 @@
 
 use super::Process;
 use super::errors::{Answer, CallError};
-use super::files::FilesInUse;
+use super::files::{FilesInUse, RangeLock};
 use crate::os::SystemCall;
 use libc::{F_OFD_GETLK, F_OFD_SETLK, F_OFD_SETLKW, F_UNLCK, F_WRLCK, LOCK_NB, c_int};
-use std::ops::Range;
 use std::time::Duration;
 
 /// A thread that waits for a lock looks this often.
 const RETRY: Duration = Duration::from_millis(10);
-
-/// A lock of an open file description.
-#[derive(Clone)]
-pub(super) struct RangeLock {
-    pub(super) file: u32,
-    bytes: Range<i64>,
-    is_exclusive: bool,
-}
 
 impl FilesInUse<'_> {
     fn lock_range(&mut self, file: u32, call: &SystemCall) -> Answer {

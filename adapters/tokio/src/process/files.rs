@@ -4,16 +4,14 @@
 
 use super::calls::refusal;
 use super::errors::Answer;
-use super::file_locks::RangeLock;
-use super::mappings::MappedFiles;
-use super::paths::bytes_of;
+use super::file_names::bytes_of;
 use super::{Machine, Process};
-use crate::os::{Address, SystemCall};
+use crate::os::{Address, MappingSpace, SystemCall};
 use futures::lock::MutexGuard;
 use labrpc::lock;
 use libc::*;
 use sim_posix::{DIRECTORY, DirectoryEntry, GuestFiles, SOCKET, WriteMode};
-use std::ops::{Deref, DerefMut};
+use std::ops::{Deref, DerefMut, Range};
 use std::sync::atomic::Ordering::Relaxed;
 
 /// The files of a node are in the memory of the test.
@@ -25,6 +23,20 @@ pub(super) struct ProcessFiles {
     pub(super) open: GuestFiles,
     pub(super) mapped: Option<MappedFiles>,
     pub(super) range_locks: Vec<RangeLock>,
+}
+
+pub(super) struct MappedFiles {
+    pub(super) space: MappingSpace,
+    /// The memory from here on still has only zeros.
+    pub(super) used: usize,
+}
+
+/// A lock of an open file description.
+#[derive(Clone)]
+pub(super) struct RangeLock {
+    pub(super) file: u32,
+    pub(super) bytes: Range<i64>,
+    pub(super) is_exclusive: bool,
 }
 
 impl ProcessFiles {
@@ -117,7 +129,8 @@ impl FilesInUse<'_> {
         match call.number {
             SYS_fstat | SYS_newfstatat | SYS_statx => {
                 let mut status = self.status(name)?;
-                // Some libraries, such as SQLite, note their locks in a static, by device and inode.
+                // Some libraries, such as SQLite, note their locks in a static, by device and
+                // inode.
                 status[0] = self.process.id.into();
                 let usual = if status[2] == DIRECTORY { 0o755 } else { 0o644 };
                 let access = self.metadata.get(inode).mode.unwrap_or(usual);

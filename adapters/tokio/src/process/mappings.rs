@@ -1,21 +1,15 @@
 //! Mapped files. Each is a copy in ordinary memory, which `sim-posix` keeps equal to its file.
 
 use super::Process;
-use super::descriptors::Object;
 use super::errors::{Answer, CallError, from_linux};
-use super::files::ProcessFiles;
+use super::files::{MappedFiles, ProcessFiles};
+use super::objects::Object;
 use crate::os::{MappingSpace, SystemCall};
 use sim_posix::{Errno, GuestMemory};
 use std::sync::atomic::Ordering::Relaxed;
 
 /// At least the size of a page.
 const ALIGNMENT: usize = 64 << 10;
-
-pub(super) struct MappedFiles {
-    space: MappingSpace,
-    /// The memory from here on still has only zeros.
-    used: usize,
-}
 
 impl ProcessFiles {
     pub(super) fn write_mappings_back(&mut self) {

@@ -7,9 +7,11 @@ mod calls;
 mod descriptors;
 mod errors;
 mod file_locks;
+mod file_names;
 mod files;
 mod futexes;
 mod mappings;
+mod objects;
 mod paths;
 mod pipes;
 mod polling;
@@ -17,6 +19,7 @@ mod socket_addresses;
 mod socket_options;
 mod sockets;
 mod transfers;
+mod watchers;
 
 pub(crate) use calls::sigterm_handler;
 
@@ -79,7 +82,8 @@ pub(crate) struct Machine {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) streams: StreamHost,
     pub(crate) metadata: FileMetadata,
-    /// The nanoseconds from the node's clock to Unix time, apart from later steps of the wall clock.
+    /// The nanoseconds from the node's clock to Unix time, apart from later steps of the wall
+    /// clock.
     pub(crate) date_offset: i64,
 }
 

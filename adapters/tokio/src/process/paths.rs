@@ -3,9 +3,10 @@
 #![allow(non_upper_case_globals, reason = "the names of the calls are those of C")]
 
 use super::Process;
-use super::descriptors::{Device, Object};
 use super::errors::{Answer, CallError, from_linux};
+use super::file_names::{bytes_of, text_of};
 use super::files::write_status;
+use super::objects::{Device, Object};
 use crate::os::SystemCall;
 use crate::settings::normalized;
 use labrpc::lock;
@@ -21,28 +22,12 @@ use std::sync::Arc;
 const SYSTEM_PATHS: [&str; 5] = ["/etc", "/lib", "/lib64", "/usr", "/proc/self/exe"];
 /// These would describe the real machine, so they do not exist.
 const HIDDEN_PATHS: [&str; 2] = ["/proc", "/sys"];
-/// The disk has only names in UTF-8. Any other byte becomes this character plus its value.
-const STRAY_BYTES: u32 = 0x10_ff00;
 
 enum Place {
     /// From the root of the node's disk, with what the test would mean by the same path.
     Disk(String, PathBuf),
     Real(CString),
     Device(Device),
-}
-
-fn text_of(path: &[u8]) -> String {
-    let stray = |byte: &u8| char::from_u32(STRAY_BYTES + u32::from(*byte));
-    let parts = path.utf8_chunks();
-    parts.flat_map(|it| it.valid().chars().chain(it.invalid().iter().filter_map(stray))).collect()
-}
-
-pub(super) fn bytes_of(name: &str) -> Vec<u8> {
-    let bytes = |letter: char| match u32::from(letter).checked_sub(STRAY_BYTES) {
-        Some(stray) => vec![stray as u8],
-        None => letter.to_string().into_bytes(),
-    };
-    name.chars().flat_map(bytes).collect()
 }
 
 fn path_of(text: &str) -> PathBuf {

@@ -1,10 +1,7 @@
-//! Pipes, pairs of sockets and counters, with which the threads of a process wake each other.
+//! Pipes and pairs of sockets, with which the threads of a process wake each other.
 
-use super::Process;
-use super::descriptors::Object;
-use super::errors::{Answer, CallError};
-use super::polling::Watchers;
-use crate::os::Address;
+use super::errors::Answer;
+use super::watchers::Watchers;
 use labrpc::lock;
 use libc::{EAGAIN, EPOLLHUP, EPOLLIN, EPOLLOUT, EPOLLRDHUP, c_int};
 use std::collections::VecDeque;
@@ -28,6 +25,16 @@ pub(super) struct PipeEnd {
 }
 
 impl PipeEnd {
+    /// The first end reads what the second writes. For sockets, the reverse holds too.
+    pub(super) fn pair(is_socket: bool) -> [PipeEnd; 2] {
+        let forth = Some(Arc::default());
+        let back = is_socket.then(Arc::default);
+        let watchers = Arc::<Watchers>::default();
+        let first =
+            PipeEnd { input: forth.clone(), output: back.clone(), watchers: watchers.clone() };
+        [first, PipeEnd { input: back, output: forth, watchers }]
+    }
+
     pub(super) fn read(&self, into: &mut [u8], only_peeks: bool) -> Answer {
         let pipe = &mut *lock(self.input.as_ref().ok_or(libc::EBADF)?);
         if pipe.bytes.is_empty() && !pipe.is_closed {
@@ -61,10 +68,9 @@ impl PipeEnd {
             Pipe { is_closed: true, .. } => EPOLLIN | EPOLLHUP,
             Pipe { bytes, .. } => EPOLLIN * c_int::from(!bytes.is_empty()),
         });
-        let pipe = self.output.as_ref().map(|it| lock(it));
-        input
-            | EPOLLOUT
-                * c_int::from(pipe.is_some_and(|it| it.is_closed || it.bytes.len() < CAPACITY))
+        let has_room = |pipe: &Pipe| pipe.is_closed || pipe.bytes.len() < CAPACITY;
+        let is_writable = self.output.as_ref().is_some_and(|it| has_room(&lock(it)));
+        if is_writable { input | EPOLLOUT } else { input }
     }
 
     pub(super) fn shut_down(&self, how: c_int) {
@@ -78,41 +84,5 @@ impl PipeEnd {
 impl Drop for PipeEnd {
     fn drop(&mut self) {
         self.shut_down(libc::SHUT_RDWR);
-    }
-}
-
-impl Process {
-    pub(super) fn pipe(self: &Arc<Self>, out: Address, flags: c_int) -> Answer {
-        self.open_ends(None, [flags | libc::O_RDONLY, flags | libc::O_WRONLY], out)
-    }
-
-    pub(super) fn socket_pair(self: &Arc<Self>, kind: c_int, out: Address) -> Answer {
-        if kind & !(libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC) != libc::SOCK_STREAM {
-            return Err(CallError::unsupported("opens a pair of sockets that are no streams"));
-        }
-        self.open_ends(Some(Arc::default()), [kind & libc::SOCK_NONBLOCK | libc::O_RDWR; 2], out)
-    }
-
-    fn open_ends(
-        self: &Arc<Self>,
-        back: Option<Arc<Mutex<Pipe>>>,
-        flags: [c_int; 2],
-        out: Address,
-    ) -> Answer {
-        let forth = Some(Arc::default());
-        let watchers = Arc::<Watchers>::default();
-        let open = |input, output, flags| {
-            let end = PipeEnd { input, output, watchers: watchers.clone() };
-            self.open(Object::Pipe(end), flags) as c_int
-        };
-        out.write([open(forth.clone(), back.clone(), flags[0]), open(back, forth, flags[1])])?;
-        Ok(0)
-    }
-
-    pub(super) fn counter(self: &Arc<Self>, count: u32, flags: c_int) -> Answer {
-        if flags & libc::EFD_SEMAPHORE != 0 {
-            return Err(CallError::unsupported("uses an `eventfd` as a semaphore"));
-        }
-        Ok(self.open(Object::Counter(u64::from(count).into()), flags | libc::O_RDWR))
     }
 }

@@ -2,80 +2,18 @@
 
 use super::Process;
 use super::calls::duration_at;
-use super::descriptors::{Description, Object};
 use super::errors::{Answer, CallError};
+use super::objects::{Description, Epoll, Interest, Object};
 use crate::os::SystemCall;
 use labrpc::{Time, lock};
 use libc::{EPOLLERR, EPOLLET, EPOLLHUP, EPOLLIN, EPOLLONESHOT, EPOLLOUT, c_int, epoll_event};
-use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, Weak};
-use std::task::{Context, Poll, Wake, Waker};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 /// These are reported whether or not they are wanted.
 const FAILURES: c_int = EPOLLERR | EPOLLHUP;
-
-/// Those who wait for one object. The network wakes them while it is locked, so they only take
-/// note.
-#[derive(Default)]
-pub(super) struct Watchers(Mutex<WatcherLists>);
-
-#[derive(Default)]
-struct WatcherLists {
-    threads: Vec<Waker>,
-    /// Each with the descriptor by which it knows the object.
-    epolls: Vec<(Weak<Epoll>, c_int)>,
-}
-
-impl Watchers {
-    fn add(&self, context: &Context<'_>) {
-        let threads = &mut lock(&self.0).threads;
-        if !threads.iter().any(|it| it.will_wake(context.waker())) {
-            threads.push(context.waker().clone());
-        }
-    }
-}
-
-impl Wake for Watchers {
-    fn wake(self: Arc<Self>) {
-        self.wake_by_ref();
-    }
-
-    fn wake_by_ref(self: &Arc<Self>) {
-        let lists = &mut *lock(&self.0);
-        lists.threads.drain(..).for_each(Waker::wake);
-        for (epoll, descriptor) in &lists.epolls {
-            epoll.upgrade().into_iter().for_each(|it| it.note(*descriptor));
-        }
-    }
-}
-
-#[derive(Default)]
-pub(super) struct Epoll {
-    interests: Mutex<BTreeMap<c_int, Interest>>,
-    /// The descriptors that may be ready.
-    changed: Mutex<VecDeque<c_int>>,
-    pub(super) watchers: Arc<Watchers>,
-}
-
-struct Interest {
-    description: Weak<Description>,
-    /// `None` after the event of `EPOLLONESHOT`.
-    events: Option<c_int>,
-    data: u64,
-}
-
-impl Epoll {
-    fn note(&self, descriptor: c_int) {
-        let mut changed = lock(&self.changed);
-        if !changed.contains(&descriptor) {
-            changed.push_back(descriptor);
-        }
-        drop(changed);
-        self.watchers.wake_by_ref();
-    }
-}
 
 impl Process {
     /// The bits of `epoll`, which are also those of `poll`. The watchers learn of the next change.
@@ -83,8 +21,8 @@ impl Process {
         match &description.object {
             Object::Socket(socket) => self.socket_readiness(socket, &description.waker),
             Object::Pipe(end) => end.readiness(),
-            Object::Counter(count) => EPOLLOUT | EPOLLIN * c_int::from(count.load(Relaxed) > 0),
-            Object::Epoll(epoll) => EPOLLIN * c_int::from(!lock(&epoll.changed).is_empty()),
+            Object::Counter(count) => EPOLLOUT | (EPOLLIN * c_int::from(count.load(Relaxed) > 0)),
+            Object::Epoll(epoll) => EPOLLIN * c_int::from(!lock(&epoll.changed.queue).is_empty()),
             Object::File(_) | Object::Device(_) => EPOLLIN | EPOLLOUT,
             // A read tells whether there is something.
             Object::RealSocket(_) => EPOLLIN,
@@ -138,15 +76,15 @@ impl Process {
         let descriptor = call.int(2);
         let description = self.description(descriptor)?.ok_or_else(waits_for_real)?;
         let interests = &mut *lock(&epoll.interests);
-        let entry = (Arc::downgrade(&epoll), descriptor);
         match (call.int(1), interests.contains_key(&descriptor)) {
             _ if matches!(description.object, Object::File(_)) => return Err(libc::EPERM.into()),
             (libc::EPOLL_CTL_ADD, true) => return Err(libc::EEXIST.into()),
-            (libc::EPOLL_CTL_ADD, false) => lock(&description.watchers.0).epolls.push(entry),
+            (libc::EPOLL_CTL_ADD, false) => {
+                description.watchers.add_epoll(&epoll.changed, descriptor)
+            }
             (_, false) => return Err(libc::ENOENT.into()),
             (libc::EPOLL_CTL_DEL, true) => {
-                let epolls = &mut lock(&description.watchers.0).epolls;
-                epolls.retain(|it| !it.0.ptr_eq(&entry.0) || it.1 != descriptor);
+                description.watchers.remove_epoll(&epoll.changed, descriptor);
                 interests.remove(&descriptor);
                 return Ok(0);
             }
@@ -155,7 +93,7 @@ impl Process {
         let epoll_event { events, u64: data } = call.address(3).read()?;
         let description = Arc::downgrade(&description);
         interests.insert(descriptor, Interest { description, events: Some(events as c_int), data });
-        epoll.note(descriptor);
+        epoll.changed.note(descriptor);
         Ok(0)
     }
 
@@ -168,7 +106,7 @@ impl Process {
         };
         let poll = |context: &mut Context<'_>| match self.report_events(&epoll, call) {
             Ok(0) if timeout != Some(Duration::ZERO) => {
-                epoll.watchers.add(context);
+                epoll.changed.watchers.add(context);
                 Poll::Pending
             }
             result => Poll::Ready(result),
@@ -178,11 +116,13 @@ impl Process {
 
     fn report_events(&self, epoll: &Epoll, call: &SystemCall) -> Answer {
         let mut reported = 0;
-        let changes = lock(&epoll.changed).len();
+        let changes = lock(&epoll.changed.queue).len();
         let interests = &mut *lock(&epoll.interests);
         for _ in 0..changes {
             let has_room = reported < call.int(2) as usize;
-            let Some(descriptor) = lock(&epoll.changed).pop_front_if(|_| has_room) else { break };
+            let Some(descriptor) = lock(&epoll.changed.queue).pop_front_if(|_| has_room) else {
+                break;
+            };
             let Some(interest) = interests.get_mut(&descriptor) else { continue };
             let (Some(description), Some(wanted)) =
                 (interest.description.upgrade(), interest.events)
@@ -199,7 +139,7 @@ impl Process {
             if wanted & EPOLLONESHOT != 0 {
                 interest.events = None;
             } else if wanted & EPOLLET == 0 {
-                lock(&epoll.changed).push_back(descriptor);
+                lock(&epoll.changed.queue).push_back(descriptor);
             }
         }
         Ok(reported)

@@ -1,20 +1,15 @@
 //! The options of sockets. `sim-posix` applies those that concern the network.
 
 use super::Process;
-use super::descriptors::Description;
 use super::errors::{Answer, CallError};
+use super::objects::{Description, Socket};
 use super::socket_addresses::write_sized;
-use super::sockets::Socket;
 use crate::os::{Address, SystemCall};
 use labrpc::{Time, lock};
 use libc::*;
 use sim_posix::Errno;
-use std::collections::BTreeMap;
 use std::task::Poll;
 use std::time::Duration;
-
-/// The bytes of each option that was set, by its level and its name.
-pub(super) type SocketOptions = BTreeMap<(c_int, c_int), Vec<u8>>;
 
 const BUFFER_BYTES: c_int = 128 << 10;
 /// These are only stored. A call reads the first two.

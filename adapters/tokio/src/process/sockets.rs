@@ -4,10 +4,9 @@
 
 use super::Process;
 use super::calls::refusal;
-use super::descriptors::{Description, Object};
 use super::errors::{Answer, CallError};
+use super::objects::{Description, Object, Socket, SocketState};
 use super::socket_addresses::{SocketName, ip_address};
-use super::socket_options::SocketOptions;
 use super::transfers::Transfer;
 use crate::os::SystemCall;
 use labrpc::lock;
@@ -18,23 +17,6 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
 
 const ANYWHERE: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, 0);
-
-pub(super) struct Socket {
-    /// In `sim-posix`.
-    pub(super) number: u32,
-    pub(super) domain: c_int,
-    pub(super) kind: c_int,
-    pub(super) state: Mutex<SocketState>,
-}
-
-#[derive(Clone, Default)]
-pub(super) struct SocketState {
-    /// A stream takes this address when it listens or connects.
-    bound: Option<SocketAddrV4>,
-    /// Of a Unix socket: its own name, and that of its peer.
-    names: [Vec<u8>; 2],
-    pub(super) options: SocketOptions,
-}
 
 impl Process {
     pub(super) fn socket(self: &Arc<Self>, domain: c_int, flags: c_int) -> Answer {

@@ -3,8 +3,8 @@
 #![allow(non_upper_case_globals, reason = "the names of the calls are those of C")]
 
 use super::Process;
-use super::descriptors::{Description, Device, Object};
 use super::errors::{Answer, CallError, from_linux};
+use super::objects::{Description, Device, Object};
 use crate::os::{Address, SystemCall};
 use libc::*;
 use sim_posix::without_colours;

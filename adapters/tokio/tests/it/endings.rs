@@ -48,10 +48,11 @@ fn a_second_panic_does_not_hide_the_first() {
 }
 
 #[test]
-#[ignore = "takes 20 s of CPU time"]
 fn a_loop_without_a_call_is_reported_with_its_place() {
     fn spin() {
-        while !black_box(AtomicBool::new(false)).load(Relaxed) {}
+        while !black_box(AtomicBool::new(false)).load(Relaxed) {
+            std::hint::spin_loop();
+        }
     }
     let said = run(|| async { Ok(format!("{:?}", spin())) });
     assert_has(&said, "endless-loop: S1 computes for 20 s");

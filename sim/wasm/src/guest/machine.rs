@@ -137,9 +137,8 @@ pub(super) fn define_sockets(linker: &mut Linker<GuestHost>) -> Result<()> {
         }
         unix_address(at: u32, len: u32, listens: u32, out: u32) {
             let network = host.machine()?.streams.clone();
-            let name = memory.slice(at, len)?;
-            let address = host.files.unix_address(&network, name, listens != 0).await?;
-            memory.put_words(out, [address_word(address)])
+            let address = host.files.unix_address(&network, memory.slice(at, len)?, listens != 0);
+            address.await.and_then(|it| memory.put_words(out, [address_word(it)]))
         }
         socket(out: u32) {
             memory.put_size(out, host.sockets.add(Pollable::Unbound(Default::default()))?)
