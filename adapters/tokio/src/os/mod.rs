@@ -50,6 +50,13 @@ pub(crate) fn keep_addresses(command: &mut std::process::Command) {
     }
 }
 
+/// Keeps the allocator from mapping large blocks. The thread that watches a run allocates one at a
+/// moment that varies, which would move the stacks of all later threads.
+pub(crate) fn allocate_only_from_heaps() {
+    // SAFETY: the call has no preconditions.
+    unsafe { libc::mallopt(libc::M_MMAP_MAX, 0) };
+}
+
 /// Takes no lock, because a lock would call `syscall`.
 struct RealFunction(AtomicUsize);
 

@@ -163,6 +163,7 @@ fn own_test() -> io::Result<Command> {
 /// Forks for each run until the first process closes the pipe. The loop allocates nothing.
 fn serve(test: &ServiceTest, parent: &Parent) -> ! {
     _ = send_to_parent(&parent.prefix, &WorkerMessage::Reached(test.suite.name.into()));
+    crate::os::allocate_only_from_heaps();
     // The copy has only this thread, so nothing changes its memory between two runs.
     in_copy_of_process(|| {
         while (&parent.tasks).read_exact(&mut [0; "0\n".len()]).is_ok() {
