@@ -3,9 +3,11 @@
 
 use super::errors::Answer;
 use crate::os::Address;
-use core::net::Ipv6Addr;
 use libc::{AF_INET, AF_INET6, AF_UNIX, c_int, sa_family_t, socklen_t};
 use sim_streams::{Ipv4Addr, SocketAddrV4};
+
+// tidy: allow(pure): an address is a plain value, which reaches no network.
+type Ipv6Addr = std::net::Ipv6Addr;
 
 pub(super) enum SocketName {
     Ip(SocketAddrV4),
