@@ -34,8 +34,8 @@ impl<C: Clone + Send + 'static> TokioService<C> {
     ///
     /// # Panics
     /// With the report of the first run that fails. Its plan, a shrunk plan and a page are then in
-    /// the directory `failures`. Also if a run of the first seed does not repeat, or if almost no
-    /// operation succeeds in most runs.
+    /// the directory `failures`. It also panics if two runs of the first seed differ, or if almost
+    /// no operation succeeds in most runs.
     #[track_caller]
     pub fn test(self, seeds: u64) {
         self.into_test().pass(seeds);

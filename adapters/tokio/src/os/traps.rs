@@ -29,7 +29,7 @@ const CRASHES: [(c_int, &str); 3] =
     [(libc::SIGSEGV, "SIGSEGV"), (libc::SIGBUS, "SIGBUS"), (libc::SIGILL, "SIGILL")];
 /// An invalid address this close to the stack pointer is in the guard of the stack.
 const FRAME_BYTES: usize = 64 << 10;
-/// The stack for the signal of a crash has room to capture a backtrace.
+/// The stack for the signal of a crash is large enough to capture a backtrace.
 const SIGNAL_STACK_BYTES: usize = 256 << 10;
 
 /// The code that Linux maps into each process has at most this size. It reads the real clocks.

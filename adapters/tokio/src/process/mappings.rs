@@ -20,7 +20,7 @@ impl ProcessFiles {
 
     pub(super) fn refresh_mappings(&mut self) {
         if let Some(mapped) = &mut self.mapped {
-            // Each mapping has room for its whole part of the file.
+            // Each mapping holds its whole part of the file.
             _ = self.open.refresh_mappings(&mut GuestMemory::new(mapped.space.bytes()));
         }
     }

@@ -42,7 +42,7 @@ impl SocketName {
     }
 
     /// Writes as much as fits, and the whole length. Does nothing if the address is null.
-    pub(super) fn write(&self, domain: c_int, to: Address, room: Address) -> Answer<()> {
+    pub(super) fn write(&self, domain: c_int, to: Address, len_at: Address) -> Answer<()> {
         if to.is_null() {
             return Ok(());
         }
@@ -69,13 +69,13 @@ impl SocketName {
                 bytes.extend(name.first().filter(|it| **it != 0).map(|_| 0));
             }
         }
-        write_sized(&bytes, to, room).and(Ok(room.write(bytes.len() as socklen_t)?))
+        write_sized(&bytes, to, len_at).and(Ok(len_at.write(bytes.len() as socklen_t)?))
     }
 }
 
-/// Writes as many bytes as `room` allows, and their number.
-pub(super) fn write_sized(bytes: &[u8], to: Address, room: Address) -> Answer<()> {
-    let len = bytes.len().min(room.read::<socklen_t>()? as usize);
+/// Writes as many bytes as the length at `len_at` allows, and stores their number there.
+pub(super) fn write_sized(bytes: &[u8], to: Address, len_at: Address) -> Answer<()> {
+    let len = bytes.len().min(len_at.read::<socklen_t>()? as usize);
     to.buffer(len)?.copy_from_slice(&bytes[..len]);
-    Ok(room.write(len as socklen_t)?)
+    Ok(len_at.write(len as socklen_t)?)
 }
