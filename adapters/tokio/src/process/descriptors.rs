@@ -71,9 +71,10 @@ impl Process {
     pub(super) fn check_real_file(&self, descriptor: c_int, only_reads: bool) -> Answer<()> {
         let path = (!only_reads).then(|| real_path_of(descriptor)).flatten();
         match path.filter(|it| !self.machine.cluster.options.allows(it)) {
-            Some(path) => {
-                Err(CallError::Unsupported(format!("changes the real file `{}`", path.display())))
-            }
+            Some(path) => Err(CallError::Unsupported(format!(
+                "does more than read `{}`, a real file",
+                path.display()
+            ))),
             None => Ok(()),
         }
     }

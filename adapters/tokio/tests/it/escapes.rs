@@ -117,7 +117,7 @@ fn a_real_file_from_before_the_run_cannot_be_changed() {
     let real = std::sync::Arc::new(std::fs::File::create(real_path("early")).unwrap());
     let grow = move |(), _, _| std::future::ready(real.set_len(1).map_err(Into::into));
     let said = verdict(&idle_service().operation("Grow", grow).suite(), "no-faults", 0, |_| {});
-    assert_has(&said, "changes the real file");
+    assert_has(&said, "does more than read");
     assert_eq!(std::fs::read(real_path("early")).unwrap(), b"");
     std::fs::remove_file(real_path("early")).unwrap();
 }
